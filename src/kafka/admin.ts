@@ -40,7 +40,7 @@ import { fetchStretch } from './read/stretch.ts';
 import { topicConfigs } from './topic-configs.ts';
 import { transactionHolders } from './transactions.ts';
 
-export { createWithAllowedConfigs, leftOutText } from './create-topic.ts';
+export { leftOutText } from './create-topic.ts';
 
 /** Kafka's own default of max.message.bytes. */
 export const defaultMaxMessageBytes = 1_048_588;

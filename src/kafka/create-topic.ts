@@ -86,11 +86,39 @@ function requiredAmong(configs: readonly TopicConfig[], needed: readonly string[
 }
 
 /**
- * Creates a topic with three replicas, or with fewer if the cluster has fewer brokers. Brokers that are down count too.
+ * Calls `createWith` with three replicas, or with fewer if the cluster has fewer brokers. Brokers that are down count
+ * too. `running` is the number of brokers in the metadata.
  */
+export async function withReplicas<T>(
+  brokers: Brokers,
+  running: number,
+  createWith: (replicationFactor: number) => Promise<T>,
+  answerOf: TopicCreator['answerOf'],
+): Promise<T> {
+  const known = running >= replicasWanted ? replicasWanted : Math.min(replicasWanted, await countBrokers(brokers));
+  try {
+    // If only two brokers are known, a third is most likely restarting, so try three replicas first. A KRaft controller
+    // assigns one even to a stopped broker.
+    if (known === 2) return await createWith(replicasWanted);
+  } catch (error) {
+    const answer = answerOf(error);
+    if (answer !== 'INVALID_REPLICATION_FACTOR' && !refusalsOfSettings.includes(answer)) throw error;
+  }
+  return createWith(known).catch((error: unknown) => {
+    if (known <= running || answerOf(error) !== 'INVALID_REPLICATION_FACTOR') throw error;
+    const detail = `the topic needs ${known} brokers, and only ${running} of them run. Start the others, or create the topic yourself`;
+    throw new KafkaError('NOT_ENOUGH_REPLICAS', detail);
+  });
+}
+
+/** Returns min.insync.replicas. With three replicas, an acknowledged write survives the loss of any one broker. */
+export function minInsyncFor(replicationFactor: number): number {
+  return replicationFactor >= replicasWanted ? 2 : 1;
+}
+
+/** Creates the topic of a table, a journal or a side topic. */
 export async function createTopic(brokers: Brokers, topic: string, settings: TopicSettings): Promise<Creation> {
   const { brokers: running, controller } = await brokers.metadata(topic);
-  const known = running >= replicasWanted ? replicasWanted : Math.min(replicasWanted, await countBrokers(brokers));
   const keepPastMs = settings.keepPastMs ?? (await defaultLagMs(brokers, topic, settings.defaultPastMs));
   const createWith = (replicationFactor: number): Promise<Creation> =>
     createWithAllowedConfigs(
@@ -113,26 +141,14 @@ export async function createTopic(brokers: Brokers, topic: string, settings: Top
       },
       settings.keepPastMs ? [minLag] : [],
     );
-  try {
-    // If only two brokers are known, a third is most likely restarting, so try three replicas first. A KRaft controller
-    // assigns one even to a stopped broker.
-    if (known === 2) return await createWith(replicasWanted);
-  } catch (error) {
-    const answer = answerOf(error);
-    if (answer !== 'INVALID_REPLICATION_FACTOR' && !refusalsOfSettings.includes(answer)) throw error;
-  }
-  return createWith(known).catch((error: unknown) => {
-    if (settings.keepPastMs && refusalsOfSettings.includes(answerOf(error))) {
-      throw new BitacoraError(
-        'log_rejected',
-        `Kafka refuses to create topic "${topic}" with ${minLag}=${settings.keepPastMs} (${(error as Error).message}). ` +
-          'If the cluster limits that setting, as its max.compaction.lag.ms does, lower "keepPast" (KEEP_PAST), or create the topic yourself',
-        { cause: error },
-      );
-    }
-    if (known <= running || answerOf(error) !== 'INVALID_REPLICATION_FACTOR') throw error;
-    const detail = `the topic needs ${known} brokers, and only ${running} of them run. Start the others, or create the topic yourself`;
-    throw new KafkaError('NOT_ENOUGH_REPLICAS', detail);
+  return withReplicas(brokers, running, createWith, answerOf).catch((error: unknown) => {
+    if (!settings.keepPastMs || !refusalsOfSettings.includes(answerOf(error))) throw error;
+    throw new BitacoraError(
+      'log_rejected',
+      `Kafka refuses to create topic "${topic}" with ${minLag}=${settings.keepPastMs} (${(error as Error).message}). ` +
+        'If the cluster limits that setting, as its max.compaction.lag.ms does, lower "keepPast" (KEEP_PAST), or create the topic yourself',
+      { cause: error },
+    );
   });
 }
 
@@ -157,8 +173,7 @@ function configsOf(settings: TopicSettings, replicationFactor: number): readonly
       ? { 'cleanup.policy': 'delete', 'retention.ms': -1, 'retention.bytes': -1 }
       : { 'cleanup.policy': 'compact' }),
     'max.message.bytes': maxMessageBytes,
-    // With three replicas, an acknowledged write survives the loss of any one broker.
-    'min.insync.replicas': replicationFactor >= 3 ? 2 : 1,
+    'min.insync.replicas': minInsyncFor(replicationFactor),
     // The cluster's max.compaction.lag.ms stays, because it may be a promise to erase data.
     ...(keepPastMs > 0 && { [minLag]: keepPastMs }),
     ...(uncompactedBytesMax !== undefined && compactedSoon(uncompactedBytesMax)),

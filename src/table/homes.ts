@@ -290,10 +290,18 @@ export class Homes {
     const sampled = sample.length;
     const percent = (part: number) => Math.round((100 * part) / Math.max(1, sampled));
     this.#fits = Object.fromEntries(fits.map(({ name, best }) => [name, percent(best)]));
-    const [usual, ...others] = fits;
-    const other = others.reduce((a, b) => (b.best > a.best ? b : a));
-    return other.best > usual!.best + leadMin * sampled ? other.name : usual!.name;
+    return bestOf(fits, sampled);
   }
+}
+
+/** Returns the partitioner that `auto` chooses for a topic with these keys. */
+export function bestPartitioner(sample: Sample, partitions: number): PartitionerName {
+  return bestOf(fitsOf(sample, partitions), sample.length);
+}
+
+function bestOf([usual, ...others]: ReturnType<typeof fitsOf>, sampled: number): PartitionerName {
+  const other = others.reduce((a, b) => (b.best > a.best ? b : a));
+  return other.best > usual!.best + leadMin * sampled ? other.name : usual!.name;
 }
 
 /** Counts for each partitioner how many keys of a sample it fits. */

@@ -1,5 +1,6 @@
 import { createReadStream } from 'node:fs';
 import type { KafkaConnection } from '../../kafka/options.ts';
+import { partitioners } from '../../kafka/partitioner.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { UsageError } from '../../runtime/options/read-options.ts';
 import { kafkaCommand } from '../command.ts';
@@ -8,6 +9,7 @@ import { anyText } from '../value-types.ts';
 import { ExportDecoder, type ExportedRecord, type ExportHeader, fingerprint } from './export-format.ts';
 import type { LoggedRecord } from './record-json.ts';
 import { RecordWriter } from './record-writer.ts';
+import { type TopicHomes, topicHomes } from './topic-homes.ts';
 import { readTopics, type Start } from './topic-reader.ts';
 import { ensureTopic, topicEnds } from './topics.ts';
 
@@ -29,7 +31,7 @@ export const importCommand = kafkaCommand({
   flags: {
     topic: { type: anyText, help: 'Write to this topic. Default: the one that was exported.' },
     append: {
-      help: 'Write to a topic that has other records, after them. If it is interrupted and started again, it writes all records again.',
+      help: 'Write to a topic that has other records, after them. That overwrites newer values, and brings deleted keys back. If it is interrupted and started again, it writes all records again.',
     },
     verify: { help: 'Afterwards, read the topic and compare each record with the export.' },
   },
@@ -113,6 +115,8 @@ class ImportTarget {
   readonly #options: ImportOptions;
   readonly #writer: RecordWriter;
   readonly #present: ReadonlyMap<number, Present>;
+  /** With --append, the rule by which the topic places its keys, if it is certain. */
+  readonly #homes: TopicHomes | undefined;
   /**
    * The partitions that still await the check for resuming an interrupted import. If a partition already has records,
    * its last record must equal the record at the same position in the export file. The import buffers all new records
@@ -126,7 +130,13 @@ class ImportTarget {
   /** The fingerprints of the records in the export, by partition and offset. They are kept only with --verify. */
   readonly #fingerprints = new Map<number, number[]>();
 
-  private constructor(options: ImportOptions, writer: RecordWriter, present: ReadonlyMap<number, Present>) {
+  private constructor(
+    options: ImportOptions,
+    writer: RecordWriter,
+    present: ReadonlyMap<number, Present>,
+    homes: TopicHomes | undefined,
+  ) {
+    this.#homes = homes;
     this.#options = options;
     this.#writer = writer;
     this.#present = present;
@@ -135,7 +145,7 @@ class ImportTarget {
 
   static async open(options: ImportOptions, { partitions, settings }: ExportHeader): Promise<ImportTarget> {
     const { connection, topic, append, note } = options;
-    const wanted = { topic, partitions, replicationFactor: undefined, configs: Object.entries(settings) };
+    const wanted = { topic, partitions, configs: Object.entries(settings) };
     await ensureTopic(connection, wanted, note);
     const ends = await topicEnds(connection, topic);
     if (ends.size !== partitions) {
@@ -154,8 +164,10 @@ class ImportTarget {
         present.set(partition, { records: offset + 1, lastFingerprint: fingerprint(record) });
       });
     }
-    const writer = await RecordWriter.open({ connection, topic, partitioner: 'murmur2' });
-    return new ImportTarget(options, writer, present);
+    const isTable = append && settings['cleanup.policy']?.includes('compact');
+    const homes = isTable ? await topicHomes(connection, topic, partitions) : undefined;
+    const writer = await RecordWriter.open({ connection, topic });
+    return new ImportTarget(options, writer, present, homes?.isFirm ? homes : undefined);
   }
 
   get written(): number {
@@ -165,6 +177,7 @@ class ImportTarget {
   async add(records: readonly ExportedRecord[]): Promise<void> {
     for (const record of records) {
       const { partition, key, value } = record;
+      if (key !== null) this.#checkHome(key, partition);
       const offset = this.#exported.get(partition) ?? 0;
       this.#exported.set(partition, offset + 1);
       if (this.#options.verify) {
@@ -232,9 +245,18 @@ class ImportTarget {
     if (removed > 0) note(`Kafka has removed the other ${removed} already, by compaction or retention`);
   }
 
+  /** Throws if the record would give its key a second partition, in which it would not replace the key's value. */
+  #checkHome(key: Buffer, partition: number): void {
+    const homes = this.#homes;
+    if (homes === undefined || partitioners[homes.partitioner](key, homes.partitions) === partition) return;
+    throw new FatalError(
+      `topic "${this.#options.topic}" places its keys by ${homes.partitioner}, but the export has keys in other partitions, so --append would split them. Import to a new topic with --topic`,
+    );
+  }
+
   #otherRecordsError(): FatalError {
     return new FatalError(
-      `topic "${this.#options.topic}" has records that are not from this export, or the exported topic was compacted since the last import. Delete the topic, name a new one with --topic, or use --append`,
+      `topic "${this.#options.topic}" has records that are not from this export, or the exported topic was compacted since the last import. Delete the topic, name a new one with --topic, or use --append, which overwrites newer values and brings deleted keys back`,
     );
   }
 }

@@ -38,9 +38,9 @@ const flags = {
     help: 'Compression of record batches.',
   },
   partitioner: {
-    type: oneOf('murmur2', 'crc32', 'fnv1a'),
-    default: 'murmur2',
-    help: 'How a key is assigned to a partition: murmur2 like Java clients, crc32 like librdkafka, fnv1a like sarama.',
+    type: oneOf('auto', 'murmur2', 'crc32', 'fnv1a', 'murmur2-tag'),
+    default: 'auto',
+    help: 'How a key is assigned to a partition. auto: as the table’s owners have agreed, or else like most keys of the topic, which it reads for that. murmur2 like Java clients, crc32 like librdkafka, fnv1a like sarama, murmur2-tag by the key’s {tag}.',
   },
 } as const;
 

@@ -3,7 +3,7 @@ import { Brokers } from '../../kafka/connection/brokers.ts';
 import { Throttled } from '../../kafka/connection/throttles.ts';
 import { requestTimeoutMs } from '../../kafka/kafkajs-client.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
-import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
+import { partitioners } from '../../kafka/partitioner.ts';
 import { type EncodableRecord, type HeaderList, recordBytesMax } from '../../kafka/protocol/batch-encoder.ts';
 import { isRetriable, KafkaError } from '../../kafka/protocol/errors.ts';
 import { batchRoomBytes } from '../../kafka/write/produce-lanes.ts';
@@ -11,14 +11,17 @@ import { PartitionWriter } from '../../kafka/write/writer.ts';
 import { systemClock } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { createLogger } from '../../runtime/logger.ts';
+import type { PartitionerChoice } from '../../table/homes.ts';
 import { asFatal, hasAnswer, inKafkajsWords, isLoginFault, withAdmin } from './kafkajs-admin.ts';
 import type { NewRecord } from './record-json.ts';
+import { type TopicHomes, topicHomes } from './topic-homes.ts';
 import { maxMessageBytes, topicMetadata } from './topics.ts';
 
 export interface RecordWriterOptions {
   readonly connection: KafkaConnection;
   readonly topic: string;
-  readonly partitioner: PartitionerName;
+  /** Chooses the partition of a record that has a key and names none. The default is `auto`. */
+  readonly partitioner?: PartitionerChoice;
 }
 
 const retries = 15;
@@ -59,9 +62,11 @@ export class RecordWriter {
    * sent.
    */
   #keylessPartition: number;
+  /** Where keys go. With `auto`, it is found at the first record that needs it. */
+  #homes: TopicHomes | undefined;
 
   private constructor(options: RecordWriterOptions, partitions: number, bytesMax: number) {
-    const { connection, topic } = options;
+    const { connection, topic, partitioner = 'auto' } = options;
     const { compression } = connection;
     const logger = createLogger('silent', { terminal: false });
     const brokers = new Brokers({ connection, clock: systemClock, logger });
@@ -73,6 +78,7 @@ export class RecordWriter {
     );
     this.#batchBytesMax = batchRoomBytes(brokers, bytesMax);
     this.#keylessPartition = Math.floor(Math.random() * partitions);
+    if (partitioner !== 'auto') this.#homes = { partitioner, partitions };
   }
 
   /**
@@ -98,6 +104,15 @@ export class RecordWriter {
    * record so far has failed.
    */
   async add(records: readonly NewRecord[]): Promise<void> {
+    if (this.#homes === undefined && records.some(({ partition, key }) => partition === undefined && key !== null)) {
+      const { connection, topic } = this.#options;
+      this.#homes = await topicHomes(connection, topic, this.#writers.length).catch((error: unknown) => {
+        if (!(error instanceof FatalError)) throw error;
+        const cure =
+          'To write without reading the topic, name the partitioner of its other producers with --partitioner';
+        throw new FatalError(`cannot tell where the topic has its keys: ${error.message}. ${cure}`, { cause: error });
+      });
+    }
     const nowMs = systemClock.nowMs();
     for (const record of records) {
       const { key, value, headers, timestampMs = nowMs } = record;
@@ -142,10 +157,11 @@ export class RecordWriter {
   }
 
   #partitionOf({ partition, key }: NewRecord): number {
-    const { topic, partitioner } = this.#options;
+    const { topic } = this.#options;
     const partitions = this.#writers.length;
     if (partition === undefined) {
-      return key === null ? this.#keylessPartition : partitioners[partitioner](key, partitions);
+      if (key === null) return this.#keylessPartition;
+      return partitioners[this.#homes!.partitioner](key, this.#homes!.partitions);
     }
     if (partition >= partitions) throw new FatalError(`topic "${topic}" has no partition ${partition}`);
     return partition;

@@ -26,7 +26,7 @@ export const topicCommands = [
       },
       replicationFactor: {
         type: integer(1, 32_767),
-        help: 'Number of copies of each partition. Default: set by the cluster.',
+        help: 'Number of copies of each partition. Default: 3 with min.insync.replicas=2, or fewer if the cluster has fewer brokers.',
       },
       config,
       ifNotExists: { help: 'Succeed if the topic already exists, and leave it as it is.' },

@@ -1,6 +1,12 @@
 import kafkajs, { type Admin } from 'kafkajs';
-import { createWithAllowedConfigs, leftOutText } from '../../kafka/admin.ts';
 import type { Brokers, TopicMetadata } from '../../kafka/connection/brokers.ts';
+import {
+  type Creation,
+  createWithAllowedConfigs,
+  leftOutText,
+  minInsyncFor,
+  withReplicas,
+} from '../../kafka/create-topic.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
 import { kafkaErrorOf, kafkaErrors } from '../../kafka/protocol/errors.ts';
 import {
@@ -20,6 +26,8 @@ import { confirmed, noLeader, protocolAnswer, untilReady, withAdmin } from './ka
 import { withBrokers } from './with-brokers.ts';
 
 type Note = (line: string) => void;
+
+const minInsyncSetting = 'min.insync.replicas';
 
 export interface TopicSummary {
   readonly topic: string;
@@ -50,7 +58,8 @@ export interface NewTopic {
   readonly topic: string;
   /** The number of partitions, or undefined for the cluster's default. */
   readonly partitions: number | undefined;
-  readonly replicationFactor: number | undefined;
+  /** If it is absent, the topic gets the replicas and the min.insync.replicas that a node would give it. */
+  readonly replicationFactor?: number | undefined;
   readonly configs: ReadonlyArray<readonly [name: string, value: string]>;
 }
 
@@ -75,12 +84,9 @@ export async function listTopics(connection: KafkaConnection): Promise<TopicSumm
 
 /** Creates the topic, waits for the brokers to show it, and returns true. Returns false if the topic already exists. */
 export async function createTopic(connection: KafkaConnection, wanted: NewTopic, note: Note): Promise<boolean> {
-  const { topic } = wanted;
-  const isCreated = await withAdmin(connection, `create topic "${topic}"`, (admin) =>
-    requestCreation(admin, wanted, false),
-  );
-  if (isCreated) await waitForBrokers(connection, topic, hasPartitions(topic), note);
-  return isCreated;
+  const needed = wanted.configs.map(([name]) => name);
+  const creation = await create(connection, wanted, needed, note);
+  return creation.isCreated;
 }
 
 /**
@@ -88,19 +94,36 @@ export async function createTopic(connection: KafkaConnection, wanted: NewTopic,
  * So pass only settings that are optional, and none that the user has asked for.
  */
 export async function ensureTopic(connection: KafkaConnection, wanted: NewTopic, note: Note): Promise<void> {
+  if ((await create(connection, wanted, [], note)).isCreated) note(`created topic ${wanted.topic}`);
+}
+
+/** Creates a topic, and waits for the brokers to show it. It fails if Kafka refuses a setting that `needed` names. */
+async function create(
+  connection: KafkaConnection,
+  wanted: NewTopic,
+  needed: readonly string[],
+  note: Note,
+): Promise<Creation> {
   const { topic } = wanted;
-  const creation = await withAdmin(connection, `create topic "${topic}"`, (admin) =>
-    createWithAllowedConfigs(wanted.configs, {
-      create: (configs, validateOnly) => requestCreation(admin, { ...wanted, configs }, validateOnly),
-      answerOf: (error) => protocolAnswer(error)?.type,
-    }),
-  );
-  if (creation.isCreated) {
-    await waitForBrokers(connection, topic, hasPartitions(topic), note);
-    note(`created topic ${topic}`);
-  }
+  const answerOf = (error: unknown): string | undefined => protocolAnswer(error)?.type;
+  const creation = await withAdmin(connection, `create topic "${topic}"`, async (admin, brokers) => {
+    if (wanted.replicationFactor !== undefined) {
+      return { isCreated: await requestCreation(admin, wanted, false), leftOut: [] };
+    }
+    const createWith = (replicationFactor: number): Promise<Creation> => {
+      const minInsync = minInsyncFor(replicationFactor);
+      const isAdded = minInsync > 1 && !wanted.configs.some(([name]) => name === minInsyncSetting);
+      const all = isAdded ? [...wanted.configs, [minInsyncSetting, String(minInsync)] as const] : wanted.configs;
+      const request = (configs: NewTopic['configs'], validateOnly: boolean): Promise<boolean> =>
+        requestCreation(admin, { ...wanted, replicationFactor, configs }, validateOnly);
+      return createWithAllowedConfigs(all, { create: request, answerOf }, needed);
+    };
+    return withReplicas(brokers, (await brokers.nodeIds()).length, createWith, answerOf);
+  });
+  if (creation.isCreated) await waitForBrokers(connection, topic, hasPartitions(topic), note);
   const text = leftOutText(topic, creation);
   if (text !== undefined) note(text);
+  return creation;
 }
 
 function requestCreation(admin: Admin, wanted: NewTopic, validateOnly: boolean): Promise<boolean> {

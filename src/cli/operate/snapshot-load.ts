@@ -3,17 +3,19 @@ import { schemaHeadersIn, withoutSchemaId } from '../../formats/schema-id.ts';
 import { TopicAdmin } from '../../kafka/admin.ts';
 import { defaultPastMs, keptPastFault } from '../../kafka/follow/kept-past.ts';
 import { FatalError } from '../../runtime/errors.ts';
+import { counted } from '../../runtime/with-commas.ts';
 import { options } from '../../server/config/options.ts';
 import { ArenaStore } from '../../store/arena-store.ts';
 import { timeHeaders } from '../../store/expiry.ts';
 import { keyHash } from '../../store/key-hash.ts';
 import { SnapshotFile } from '../../store/snapshot/snapshot-file.ts';
 import type { StoredValue } from '../../store/store.ts';
+import { tooOld } from '../../table/replica/resume.ts';
 import { kafkaCommand } from '../command.ts';
-import type { NewRecord } from '../kafka/record-json.ts';
+import type { LoggedRecord, NewRecord } from '../kafka/record-json.ts';
 import { RecordWriter } from '../kafka/record-writer.ts';
 import { readTopics } from '../kafka/topic-reader.ts';
-import { ensureTopic } from '../kafka/topics.ts';
+import { ensureTopic, topicEnds } from '../kafka/topics.ts';
 import type { ReadGap } from '../kafka/whole-read.ts';
 import { withBrokers } from '../kafka/with-brokers.ts';
 import { anyText } from '../value-types.ts';
@@ -38,6 +40,9 @@ export const snapshotLoadCommand = kafkaCommand({
       help: 'How long Kafka keeps old values for an undo, if the topic has to be created.',
     },
     acceptGaps: { help: 'Write even if some records of the topic cannot be read. That may overwrite newer values.' },
+    acceptOld: {
+      help: 'Write a snapshot that is older than delete.retention.ms to a topic that Kafka has compacted. That may bring deleted keys back.',
+    },
   },
   notes: [
     'For a topic that was deleted or has lost records. Creates the topic if it does not exist.',
@@ -58,7 +63,9 @@ export const snapshotLoadCommand = kafkaCommand({
       await new SnapshotFile({ path, store, seed }).restore(snapshot, signal);
       const nowMs = Date.now();
       let messageBytesMax = messageBytesMin;
+      let valueCount = 0;
       for (const [key, { value }] of store.entries(nowMs)) {
+        valueCount += 1;
         messageBytesMax = Math.max(messageBytesMax, key.length + value.length + 4_096);
       }
       const keepPastMs =
@@ -71,21 +78,28 @@ export const snapshotLoadCommand = kafkaCommand({
         ['max.message.bytes', String(messageBytesMax)],
         ...(keepPastMs ? [['min.compaction.lag.ms', String(keepPastMs)] as const] : []),
       ] as const;
-      const wanted = { topic, partitions: positions.length, replicationFactor: undefined, configs };
+      const wanted = { topic, partitions: positions.length, configs };
       await ensureTopic(connection, wanted, note);
-      if (flags.keepPast) {
-        const description = await withBrokers(connection, `describe topic "${topic}"`, (brokers) =>
-          new TopicAdmin({ brokers, topic, clock: brokers.clock }).describe(),
-        );
-        const fault = description && keptPastFault(description, flags.keepPast);
-        if (fault !== undefined) note(`bitacora: warning: ${fault.problem} ${fault.advice}`);
-      }
+      const description = await withBrokers(connection, `describe topic "${topic}"`, (brokers) =>
+        new TopicAdmin({ brokers, topic, clock: brokers.clock }).describe(),
+      );
+      const fault = description && flags.keepPast ? keptPastFault(description, flags.keepPast) : undefined;
+      if (fault !== undefined) note(`bitacora: warning: ${fault.problem} ${fault.advice}`);
+      const old = flags.acceptOld ? undefined : tooOld(snapshot.header, description?.deleteRetentionMs ?? 0, nowMs);
 
-      const newer = new Set<string>();
-      const compare = async (records: readonly { key: Buffer | null; timestampMs: number }[]): Promise<void> => {
-        for (const { key, timestampMs } of records) {
+      /** Says for each key of the snapshot that has a record in the topic whether one is as new as its value. */
+      const isNewer = new Map<string, boolean>();
+      /** The offset after the last record that was read, by partition. */
+      const nextOffsets = new Map<number, number>();
+      let hasHoles = false;
+      const compare = async (records: readonly LoggedRecord[]): Promise<void> => {
+        for (const { key, timestampMs, partition, offset } of records) {
+          hasHoles ||= offset !== (nextOffsets.get(partition) ?? 0);
+          nextOffsets.set(partition, offset + 1);
           const kept = key === null ? undefined : store.get(key, nowMs);
-          if (kept !== undefined && timestampMs >= kept.timestampMs) newer.add(key!.toString('latin1'));
+          if (kept === undefined) continue;
+          const id = key!.toString('latin1');
+          isNewer.set(id, timestampMs >= kept.timestampMs || isNewer.get(id) === true);
         }
       };
       const onGap = ({ code, problem, advice }: ReadGap): void => {
@@ -94,14 +108,25 @@ export const snapshotLoadCommand = kafkaCommand({
         else throw new FatalError(`nothing was written, because ${problem}. ${advice}. Or add --accept-gaps`);
       };
       const request = { topics: [topic], start: { kind: 'beginning' }, stopsAtEnd: true, onGap, note } as const;
+      const ends = await topicEnds(connection, topic);
       await readTopics(connection, request, compare, signal);
+      hasHoles ||= [...ends].some(([partition, end]) => end > (nextOffsets.get(partition) ?? 0));
+      // A topic with a record at every offset has lost no tombstone. So a new topic takes a snapshot of any age, also
+      // after an interrupted load.
+      const absent = valueCount - isNewer.size;
+      if (old !== undefined && hasHoles && absent > 0) {
+        throw new FatalError(
+          `nothing was written, because ${old.reason}. Topic "${topic}" has no record of ${counted(absent, 'key')} of the snapshot, ` +
+            'which may have been deleted on purpose. To write them all the same, add --accept-old. To look at them first, load into a new topic with --topic',
+        );
+      }
 
-      const writer = await RecordWriter.open({ connection, topic, partitioner: 'murmur2' });
+      const writer = await RecordWriter.open({ connection, topic });
       try {
         let records: NewRecord[] = [];
         for (const [key, stored] of store.entries(nowMs)) {
           signal.throwIfAborted();
-          if (!newer.has(key.toString('latin1'))) records.push(recordOf(key, stored));
+          if (!isNewer.get(key.toString('latin1'))) records.push(recordOf(key, stored));
           if (records.length < recordsAtOnce) continue;
           await writer.add(records);
           records = [];
@@ -111,7 +136,7 @@ export const snapshotLoadCommand = kafkaCommand({
       } finally {
         await writer.close();
       }
-      note(`${writer.written} values written to ${topic}; ${newer.size} keys were left as they are`);
+      note(`${writer.written} values written to ${topic}; ${valueCount - writer.written} keys were left as they are`);
     });
   },
 });

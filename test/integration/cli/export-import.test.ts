@@ -5,6 +5,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { ExportEncoder } from '../../../src/cli/kafka/export-format.ts';
+import { partitioners } from '../../../src/kafka/partitioner.ts';
 import { needsFileSizeLimits } from '../../support/broker/file-size-limit.ts';
 import { run } from '../../support/conformance/program.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
@@ -19,6 +20,7 @@ import {
   withAdmin,
 } from '../../support/kafka/topics.ts';
 import { CliProcess, failureOf, outputOf, runCli } from '../../support/nodes/cli-process.ts';
+import { SnapshotRig } from '../../support/rigs/snapshot-rig.ts';
 import { until } from '../../support/until.ts';
 
 const program = fileURLToPath(new URL('../../../dist/cli.js', import.meta.url));
@@ -113,6 +115,43 @@ describe(`bitacora export and import on ${kafkaName}`, function () {
     await outputOf(kafka, ['export', '--topic', source, file]);
     expect((await importTo(target, '--verify', file)).code).to.equal(0);
     expect(await contents(target)).to.deep.equal(await contents(source));
+  });
+
+  it('refuse to append keys to other partitions than the topic has them in', async () => {
+    const placed = (partitioner: 'crc32' | 'murmur2') =>
+      Array.from({ length: 60 }, (_, i) => ({
+        key: `k${i}`,
+        value: '1',
+        partition: partitioners[partitioner](Buffer.from(`k${i}`), 3),
+      }));
+    await createTopic(kafka, target, { partitions: 3, config: { 'cleanup.policy': 'compact' } });
+    await produceRaw(kafka, source, placed('murmur2'));
+    await produceRaw(kafka, target, placed('crc32'));
+    await outputOf(kafka, ['export', '--topic', source, file]);
+    expect((await importTo(target, '--append', file)).stderr).to.match(
+      /by crc32.*would split them.*\(0 records written/,
+    );
+    expect((await importTo(source, '--append', file)).code).to.equal(0);
+  });
+
+  it('have a snapshot load that takes an old file only if the topic cannot have lost a deletion', async () => {
+    const rig = new SnapshotRig();
+    await rig.open();
+    try {
+      await rig.write('a');
+      const load = (topic: string, ...flags: string[]) =>
+        runCli(kafka, ['snapshot', 'load', rig.path, '--topic', topic, ...flags]);
+      expect((await load(target)).stderr).to.match(/^[1-9]\d* values written/m);
+      expect((await load(target)).stderr).to.match(/^0 values written/m);
+      // An aborted transaction leaves offsets without records, as compaction does.
+      await abortedTransaction(kafka, source, [{ key: 'x', value: '1' }]);
+      expect((await load(source)).stderr).to.match(
+        /nothing was written, because the snapshot is \d+ s old.*--accept-old/,
+      );
+      expect((await load(source, '--accept-old')).stderr).to.match(/^[1-9]\d* values written/m);
+    } finally {
+      await rig.close();
+    }
   });
 
   it('remember that gaps were accepted', async () => {

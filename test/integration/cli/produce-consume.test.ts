@@ -1,4 +1,7 @@
 import { expect } from 'chai';
+import { withBrokers } from '../../../src/cli/kafka/with-brokers.ts';
+import { partitioners } from '../../../src/kafka/partitioner.ts';
+import { agreementRecord } from '../../../src/table/protocol/side-records.ts';
 import { seededBytes } from '../../support/generators/seeds.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { kafkaTools } from '../../support/kafka/tools.ts';
@@ -68,6 +71,24 @@ describe(`bitacora produce and consume on ${kafkaName}`, function () {
     }
     expect(places.size).to.equal(keys.length);
     for (const [key, partitions] of places) expect([...partitions], key).to.have.length(1);
+  });
+
+  it('place keys like most keys of the topic, or as its owners have agreed', async () => {
+    const keys = Array.from({ length: 30 }, (_, i) => `key-${i}`);
+    const placesAfter = async (value: string, ...flags: string[]) => {
+      await produce(['-K', ':', ...flags], keys.map((key) => `${key}:${value}\n`).join(''));
+      const records = (await rawRecords(kafka, topic)).filter((record) => String(record.value) === value);
+      return keys.map((key) => records.find((record) => String(record.key) === key)!.partition);
+    };
+    const theirs = await placesAfter('theirs', '--partitioner', 'crc32');
+    expect(await placesAfter('ours')).to.deep.equal(theirs);
+
+    const connection = { brokers: kafka.brokerList.split(','), clientId: topic, tls: undefined, sasl: undefined };
+    const { topicId } = await withBrokers(connection, 'look', (brokers) => brokers.metadata(topic));
+    await createTopic(kafka, `${topic}-members`, { config: { 'cleanup.policy': 'compact' } });
+    const agreement = agreementRecord(topicId, 'active', { generation: 1, partitioner: 'fnv1a', partitions: 2 });
+    await produceRaw(kafka, `${topic}-members`, [agreement]);
+    expect(await placesAfter('agreed')).to.deep.equal(keys.map((key) => partitioners.fnv1a(Buffer.from(key), 2)));
   });
 
   it('write to the partition they are told, and to none that is not there', async () => {

@@ -139,6 +139,23 @@ describe('bitacora topics, on brokers that learn of changes late', () => {
     expect(shown).to.deep.equal([first, first]);
   });
 
+  it('create asks for the replicas that a node asks for, unless the flags say otherwise', async () => {
+    brokers.push(await ScriptedBroker.start());
+    script(brokers[2]!, 2);
+    lags = [0, 0, 0];
+    const asked: string[] = [];
+    brokers[0]!.on(apis.createTopics, ({ body: { topics } }) => {
+      const { replicationFactor, configs } = topics[0]!;
+      asked.push([replicationFactor, ...configs.map((config) => `${config.name}=${config.value}`)].join(' '));
+      change(first);
+      return { topics: [{ name }] };
+    });
+    for (const flags of [[], ['--config', 'min.insync.replicas=3'], ['--replication-factor', '1']]) {
+      await notesOf('create', ...flags);
+    }
+    expect(asked).to.deep.equal(['3 min.insync.replicas=2', '3 min.insync.replicas=3', '1']);
+  });
+
   it('delete returns when no broker shows the topic', async () => {
     expect(await notesOf('delete')).to.equal('deleted prices');
     expect(shown).to.deep.equal([undefined, undefined]);
