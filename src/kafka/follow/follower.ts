@@ -21,6 +21,7 @@ import {
   topicFaults,
   unfit,
   type Verdict,
+  whyUnchecked,
 } from './topic-guard.ts';
 
 export interface FollowerOptions extends TopicFinderOptions {
@@ -214,6 +215,11 @@ export class Follower implements Service {
     // Refuse writes if an unreadable batch keeps the node from catching up. Otherwise, the node would acknowledge
     // writes that its reads never show.
     return this.#refusal ?? (state.lineage?.hasCaughtUp === false ? this.#whyUnreadable : undefined);
+  }
+
+  /** Why the topic may be read but not written to, as text for users. It follows changes of the login's rights. */
+  get whyNoWrites(): string | undefined {
+    return this.#accepted && whyUnchecked(this.#accepted, this.#needs.retention);
   }
 
   get #whyUnreadable(): string | undefined {

@@ -96,6 +96,20 @@ export function unfit(
 }
 
 /**
+ * Returns why nothing may be written to a topic whose settings are hidden, or undefined if they are known or the user
+ * has allowed retention. Reads need no such check, because they show what Kafka has.
+ */
+export function whyUnchecked({ topic, cleanupPolicy }: TopicDescription, rule?: RetentionRule): string | undefined {
+  if (cleanupPolicy !== undefined || rule?.isAllowed) return undefined;
+  return (
+    `this login may not read the settings of topic "${topic}", so Kafka may delete what is written there; give it the right DescribeConfigs on that topic` +
+    (rule?.option === undefined
+      ? ''
+      : `, or check yourself that the topic has cleanup.policy=compact, and set ${rule.option}`)
+  );
+}
+
+/**
  * Lists the topic's settings that put data or writes at risk, or make nodes slow to start. With `readOnly`, it lists
  * only those that affect reads, because the other settings are for the topic's writers to choose.
  */
@@ -109,7 +123,8 @@ export function topicFaults(
     const problem = `This user may not read the settings of topic "${topic}", so nobody checks them.`;
     const advice =
       'Allow DescribeConfigs, or make sure that it has cleanup.policy=compact, and delete.retention.ms of at least a day. ' +
-      'Otherwise, deleted keys may come back after a restart.';
+      'Otherwise, deleted keys may come back after a restart.' +
+      (wanted.readOnly ? '' : ' Without that right, writes are refused unless retention is allowed (ALLOW_RETENTION).');
     return [{ problem, advice, affectsReads: true }];
   }
   const found: TopicFault[] = [];

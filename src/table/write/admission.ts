@@ -28,8 +28,9 @@ export class Admission {
     if (this.isReadOnly) {
       throw new BitacoraError('read_only', 'This node takes no writes (READ_ONLY=true). Write to another one.');
     }
-    const { refusal } = replica.follower;
+    const { refusal, whyNoWrites } = replica.follower;
     if (refusal !== undefined) throw new BitacoraError('topic_unusable', `The node refuses writes: ${refusal}.`);
+    if (whyNoWrites !== undefined) throw new BitacoraError('read_only', `Nothing was written: ${whyNoWrites}.`);
     checkTopic(replica);
     expectWrite(writeTimeoutMs);
     return notAfterMs ?? clock.monotonicMs() + writeTimeoutMs;
