@@ -5,7 +5,7 @@ import { type RegistryConnection, SchemaRegistry } from '../formats/registry.ts'
 import { textOfJson } from '../formats/text-of-json.ts';
 import { KafkaClient } from '../kafka/client.ts';
 import { defaultPastMs, keptPastFault } from '../kafka/follow/kept-past.ts';
-import { unfit } from '../kafka/follow/topic-guard.ts';
+import { unfit, whyUnchecked } from '../kafka/follow/topic-guard.ts';
 import { type Log, RecordRun, type TopicDescription } from '../kafka/log.ts';
 import type { KafkaConnection } from '../kafka/options.ts';
 import { partitioners } from '../kafka/partitioner.ts';
@@ -22,7 +22,7 @@ import { maxMessageBytesFor } from '../table/key-limits.ts';
 import { headersOf } from '../table/protocol/records.ts';
 import type { Table } from '../table/table.ts';
 import { SideTopic } from '../table/write/side-topic.ts';
-import { checkTtl, checkValueSize } from '../table/write/write-checks.ts';
+import { checkConversion, checkHash, checkTtl, checkValueSize } from '../table/write/write-checks.ts';
 import { checkWrittenKey } from '../table/write/written-key.ts';
 
 export interface TopicLoadOptions
@@ -35,7 +35,7 @@ export interface TopicLoadOptions
   readonly schemaRegistry: RegistryConnection | undefined;
   readonly schemaFiles?: SchemaFiles | undefined;
   readonly valueBytesMax: number;
-  /** Each row expires this long after it is written. */
+  /** Each row expires this long after it is written, or earlier if it has an expiry of its own. */
   readonly ttlMs?: number | undefined;
   /**
    * Set this if the caller will list the topic's existing keys with `TopicLoad.storedKeys`. The load then reads the
@@ -51,6 +51,8 @@ export interface TopicLoadOptions
 interface Entry {
   readonly key: string;
   readonly json: string | null;
+  readonly expiresAtMs?: number | undefined;
+  readonly contentType?: string | undefined;
 }
 
 interface Failure {
@@ -270,7 +272,7 @@ export class TopicLoad {
     const description = await this.#log.describe();
     if (description === undefined) return undefined;
     const retention = { isAllowed: this.#options.allowRetention, option: 'ALLOW_RETENTION=true' };
-    const problem = unfit(description, { retention });
+    const problem = unfit(description, { retention }) ?? whyUnchecked(description, retention);
     if (problem !== undefined) throw new FatalError(problem);
     this.valueBytesMax = Math.min(this.valueBytesMax, description.maxMessageBytes - recordOverheadBytes);
     this.#description = description;
@@ -336,18 +338,23 @@ export class TopicLoad {
    * Encodes one row and writes it directly to Kafka. `bitacora load` does not read the topic into memory if the
    * existing records cannot affect how rows are written. It then has no table to write through, and uses this method.
    */
-  #append({ key: text, json }: Entry, nowMs: number): Promise<unknown> {
+  #append(entry: Entry, nowMs: number): Promise<unknown> {
     const format = this.#format;
-    const key = this.hasKeyFormat ? format.key.bytesOf(Buffer.from(text), 'text') : Buffer.from(text);
-    const value = this.hasValueFormat ? format.value.bytesOf(this.#textOf(json!), 'text') : this.#textOf(json!);
-    if (!(key instanceof Promise || value instanceof Promise)) return this.#appendBytes(key, value, nowMs);
-    return Promise.all([key, value]).then((bytes) => this.#appendBytes(...bytes, nowMs));
+    const text = this.#textOf(entry.json!);
+    const key = this.hasKeyFormat ? format.key.bytesOf(Buffer.from(entry.key), 'text') : Buffer.from(entry.key);
+    const value = this.hasValueFormat ? format.value.bytesOf(text, 'text') : text;
+    const append = (key: Buffer, value: Buffer): Promise<unknown> => {
+      const contentType = value === text ? entry.contentType : undefined;
+      const headers = headersOf({ expiresAtMs: this.#expiryOf(entry, nowMs), contentType }, undefined);
+      return this.#log.append({ partition: this.#partitionOf(key), key, value, timestampMs: nowMs, headers });
+    };
+    if (!(key instanceof Promise || value instanceof Promise)) return append(key, value);
+    return Promise.all([key, value]).then((bytes) => append(...bytes));
   }
 
-  #appendBytes(key: Buffer, value: Buffer, timestampMs: number): Promise<unknown> {
+  #expiryOf({ expiresAtMs }: Entry, nowMs: number): number | undefined {
     const { ttlMs } = this.#options;
-    const headers = ttlMs === undefined ? undefined : headersOf({ expiresAtMs: timestampMs + ttlMs }, undefined);
-    return this.#log.append({ partition: this.#partitionOf(key), key, value, timestampMs, headers });
+    return ttlMs === undefined ? expiresAtMs : Math.min(nowMs + ttlMs, expiresAtMs ?? Number.POSITIVE_INFINITY);
   }
 
   #partitionOf(key: Buffer): number {
@@ -357,18 +364,27 @@ export class TopicLoad {
   }
 
   /** Checks a row's key and value when the load has not read the topic into memory. Returns the bytes of the key. */
-  async #checkWithoutTable({ key: text, json }: Entry): Promise<Buffer> {
+  async #checkWithoutTable({ key: text, json, contentType }: Entry): Promise<Buffer> {
     const key = await this.#format.key.bytesOf(Buffer.from(text), 'text');
-    const value = await this.#format.value.bytesOf(this.#textOf(json!), 'text');
+    const given = this.#textOf(json!);
+    const value = await this.#format.value.bytesOf(given, 'text');
+    if (value !== given) checkConversion(contentType);
+    checkHash({ key, value, contentType });
     checkWrittenKey(key, this.#format);
     checkValueSize({ key, value }, this.valueBytesMax);
     return key;
   }
 
-  #writeOf({ key, json }: Entry): Write {
-    const { ttlMs } = this.#options;
+  #writeOf(entry: Entry): Write {
+    const { key, json, contentType } = entry;
     if (json !== null) {
-      return { key: { text: Buffer.from(key) }, value: { text: this.#textOf(json), form: 'text' }, ttlMs };
+      const expiresAtMs = this.#expiryOf(entry, clock.nowMs());
+      return {
+        key: { text: Buffer.from(key) },
+        value: { text: this.#textOf(json), form: 'text' },
+        expiresAtMs,
+        contentType,
+      };
     }
     const bytes = Buffer.from(key, 'latin1');
     const { keyValues } = this.#format;

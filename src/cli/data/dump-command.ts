@@ -1,8 +1,10 @@
 import { compact, itemsOf, membersOf } from '../../formats/json/text.ts';
+import { withoutSchemaId } from '../../formats/schema-id.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { oneOf } from '../../runtime/options/option-types.ts';
 import type { ValuesOf } from '../../runtime/options/read-options.ts';
 import { UsageError } from '../../runtime/options/read-options.ts';
+import { isContentType } from '../../table/write/write-checks.ts';
 import { zoneFlag } from '../moments.ts';
 import { askNode, NodeError, nodeFlags, olderNode, type SameTopic } from '../node-request.ts';
 import { plainCommand } from '../plain-command.ts';
@@ -10,6 +12,7 @@ import { escaped } from '../print/escapes.ts';
 import { nodeFilterOf } from './query/zoned.ts';
 import { csvDump, type DumpEntry } from './row-files/csv-dump.ts';
 import { shown } from './row-files/row.ts';
+import { factsJson, factsMember } from './row-files/row-facts.ts';
 import { filterFlags, notJsonNote, sinceNotes } from './where.ts';
 
 type DumpFlags = ValuesOf<typeof nodeFlags> & { readonly where: string | undefined };
@@ -38,7 +41,7 @@ export const dumpCommand = plainCommand({
     token,
   },
   notes: [
-    'A dump has keys and values. For headers, expiry and bytes that are not text, use "bitacora export".',
+    'A dump has keys and values, with their expiry and content type. For other headers, and for bytes that are not text, use "bitacora export".',
     'It is not a snapshot: it may include or miss writes that happen meanwhile. It fails if the table changes to another topic.',
   ],
   examples: [
@@ -59,7 +62,11 @@ export const dumpCommand = plainCommand({
 
 async function* jsonLinesDump(pages: AsyncIterable<readonly DumpEntry[]>): AsyncIterable<string> {
   for await (const entries of pages) {
-    yield entries.map(({ key, json }) => `{"key":${JSON.stringify(key)},"value":${json}}\n`).join('');
+    const lines = entries.map(({ key, json, facts }) => {
+      const more = facts === undefined ? '' : `,"${factsMember}":${facts}`;
+      return `{"key":${JSON.stringify(key)},"value":${json}${more}}\n`;
+    });
+    yield lines.join('');
   }
 }
 
@@ -77,7 +84,6 @@ async function* entryPages(flags: DumpFlags, note: (line: string) => void): Asyn
   let after: Buffer | undefined;
   let firstPosition = '';
   const sameTopic = {};
-  let expiring = 0;
   let isEmpty = true;
   let hasNotJson = false;
   let completeSince: string | undefined;
@@ -86,7 +92,6 @@ async function* entryPages(flags: DumpFlags, note: (line: string) => void): Asyn
     const textOf = (name: string): string | undefined => JSON.parse(page.get(name) ?? 'null') ?? undefined;
     firstPosition ||= textOf('position') ?? '';
     const entries = itemsOf(page.get('entries') ?? '[]').map((entry) => new Map(membersOf(entry)));
-    expiring += entries.filter((entry) => entry.has('expiresAt')).length;
     isEmpty &&= entries.length === 0;
     hasNotJson ||= page.has('notJson');
     completeSince = textOf('completeSince');
@@ -101,7 +106,6 @@ async function* entryPages(flags: DumpFlags, note: (line: string) => void): Asyn
   }
   if (hasNotJson) note(notJsonNote);
   for (const line of sinceNotes(completeSince)) note(line);
-  if (expiring > 0) note(`The dump leaves out when values expire. That concerns ${expiring} of them.`);
 }
 
 /**
@@ -144,7 +148,18 @@ function dumpEntry(entry: ReadonlyMap<string, string>, isStoredAsText: boolean):
   }
   const json = entry.get('value')!;
   const object = isStoredAsText && json.startsWith('"{') ? compactObject(JSON.parse(json) as string) : undefined;
-  return { key, json: object ?? compact(json), isText: object !== undefined };
+  return { key, json: object ?? compact(json), isText: object !== undefined, facts: factsOf(key, entry) };
+}
+
+function factsOf(key: string, entry: ReadonlyMap<string, string>): string | undefined {
+  const expiresAtMs = entry.has('expiresAt') ? Number(entry.get('expiresAt')) : undefined;
+  // The content type of a value with a schema describes its encoded bytes, which the dump does not have.
+  const stored = entry.has('schema') ? '' : (JSON.parse(entry.get('contentType') ?? '""') as string);
+  const contentType = withoutSchemaId(stored) || undefined;
+  if (isContentType(contentType)) return factsJson({ expiresAtMs, contentType });
+  throw new FatalError(
+    `the content type of ${shown(key)} is too long or not ASCII, and a dump cannot carry that: copy the topic with "bitacora export"`,
+  );
 }
 
 /**

@@ -278,6 +278,7 @@ export const schemas = {
         'encoding?': base64,
         'delete?': { type: 'boolean' },
         'ttlMs?': long,
+        ...origin,
         'ifMatch?': string,
         'ifNoneMatch?': { ...string, description: '*: write only if the key has no value.' },
         'headers?': recordHeaders,

@@ -7,7 +7,7 @@ import { checkTakesWrites } from '../kind.ts';
 import type { OwnedWrite } from '../protocol/operation.ts';
 import type { Rights } from '../rights.ts';
 import { errorAsAnswer, fitOneSlice, inSlicesOfBytes } from '../slices.ts';
-import { checkTtl } from '../write/write-checks.ts';
+import { checkConversion, checkTtl } from '../write/write-checks.ts';
 
 /** A value as text, which the table's format encodes. `recordName` is the record type that the client has named. */
 export interface ValueText {
@@ -164,6 +164,7 @@ function encoded(rights: Rights, write: Write, made: Encoded | null, keyHeaders?
     throw new BitacoraError('parameter_invalid', 'A deletion has no ttlMs.');
   }
   const isConverted = value !== null && value !== write.value && value !== (write.value as ValueText).text;
+  if (isConverted) checkConversion(write.contentType);
   const contentType = isConverted ? undefined : write.contentType;
   const headers = replaced(replaced(write.headers, hasHeaders ? made.headers : undefined), keyHeaders);
   const expiresAtMs = write.expiresAtMs ?? expiryOf(rights, write.ttlMs);

@@ -48,6 +48,13 @@ export function checkHash({ value, contentType }: KeyWrite): void {
   throw new BitacoraError('value_mismatch', detail);
 }
 
+/** Throws for a hash, which the table's format has converted. It would lose its content type, and be no hash. */
+export function checkConversion(contentType: string | undefined): void {
+  if (contentType !== hashType) return;
+  const detail = `The value is a hash (${hashType}), and the table's format would convert it. Write it to a table whose values are plain text or JSON.`;
+  throw new BitacoraError('value_mismatch', detail);
+}
+
 /** Throws if a client that may write only some keys brings a schema from which the table would fill all its rows. */
 export function checkSchema({ value }: KeyWrite, terms: RowTerms | undefined, format: TableFormat | undefined): void {
   if (terms?.writable === undefined || value === null) return;
@@ -60,6 +67,11 @@ export function checkSchema({ value }: KeyWrite, terms: RowTerms | undefined, fo
 export function checkTtl(ttlMs: number): void {
   if (Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= ttlMsMax) return;
   throw new BitacoraError('parameter_invalid', `ttlMs must be from 1 to ${ttlMsMax}.`);
+}
+
+/** Whether a record's header can hold this time of expiry. */
+export function isExpiry(timeMs: unknown): timeMs is number {
+  return typeof timeMs === 'number' && Number.isInteger(timeMs) && timeMs >= 0 && timeMs < 1e15;
 }
 
 /** Throws if no client may make these writes together. */

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect } from 'chai';
+import { hashType } from '../../../src/table/write/write-checks.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../../support/kafka/topics.ts';
 import { failureOf, outputOf, runCli } from '../../support/nodes/cli-process.ts';
@@ -82,6 +83,57 @@ describe(`bitacora dump with ${kafkaName}`, function () {
       expect(stderr).to.equal('Some values are not JSON. They match no query.\n');
     });
   }
+
+  for (const format of ['csv', 'jsonl']) {
+    it(`carries expiry and content type in ${format}, through a node and with --topic`, async () => {
+      const expiresAt = Date.now() + 600_000;
+      const rows = [
+        { key: 'cart', value: '{"expiresAt":"1","_key:json":"2","_bitacora":"3"}', contentType: hashType },
+        { key: 'code', value: '{"n":4711}', expiresAt, contentType: 'text/plain; a="b,c"' },
+        { key: 'plain', value: '{"n":1}' },
+      ];
+      const removal = rows.map(({ key }) => ({ key, delete: true }));
+      const stored = async () => {
+        const response = await node.fetch(`/rpc/scan?table=${other}&consistency=linearizable`);
+        const { entries } = (await response.json()) as { entries: Record<string, unknown>[] };
+        return entries.map(({ partition: _, offset: _offset, timestamp: _timestamp, ...entry }) => entry);
+      };
+      await write(other, rows);
+      const dump = await run(other, ['dump', '--format', format]);
+      for (const target of [
+        ['--node', node.url, '--table', other],
+        ['--topic', other],
+      ]) {
+        await write(other, removal);
+        await outputOf(kafka, ['load', '-', ...target], dump);
+        expect(await stored()).to.deep.equal(rows);
+        await outputOf(kafka, ['load', '-', '--ttl', '1h', ...target], dump);
+        const expiries = (await stored()).map((entry) => Math.sign(Number(entry.expiresAt) - expiresAt));
+        expect(expiries).to.deep.equal([1, 0, 1]);
+      }
+      await write(other, removal);
+      const gzipped = ['load', '-', '--topic', freshTopicName('gzip'), '--value-format', 'gzip'];
+      expect((await runCli(kafka, gzipped, dump)).stderr).to.match(/line \d: The value is a hash.*Nothing was written/);
+      const later = await runCli(kafka, ['load', '-', '--topic', other], dump.replace(/(version"+:)1/, '$12'));
+      expect(later.stderr).to.include('a dump of version 2');
+    });
+  }
+
+  it('keeps the expiry and the content type of a value that is too large for a batch', async () => {
+    const _bitacora = { version: 1, expiresAt: Date.now() + 600_000, contentType: 'text/csv' };
+    await run(other, ['load', '-'], `${JSON.stringify({ key: 'big', value: '"'.repeat(600_000), _bitacora })}\n`);
+    const entry = (await (await node.fetch(`/rpc?table=${other}&key=big`)).json()) as typeof _bitacora;
+    await write(other, [{ key: 'big', delete: true }]);
+    expect(entry.contentType).to.equal('text/csv');
+    expect(entry.expiresAt).to.be.closeTo(_bitacora.expiresAt, 10_000);
+  });
+
+  it('leaves a member named like that of the expiry in the value, if the file is loaded with --key', async () => {
+    await run(other, ['load', '-', '--key', 'id'], '{"id":"own","_bitacora":{"version":1,"expiresAt":1}}\n');
+    const dump = await run(other, ['dump']);
+    await write(other, [{ key: 'own', delete: true }]);
+    expect(dump).to.equal('{"key":"own","value":{"id":"own","_bitacora":{"version":1,"expiresAt":1}}}\n');
+  });
 
   it('refuses a match that it cannot carry, and a range of keys with a filter', async () => {
     const path = `/rpc?table=${other}&key=%ff`;

@@ -26,7 +26,10 @@ const { node, table, token } = nodeFlags;
 /** The options that apply to a load through a node, and also to one with --topic. */
 export const loadFlags = {
   ...rowFlags,
-  ttl: { type: duration, help: 'Time after which each row expires, from its write, such as 30s, 5m, 12h or 7d.' },
+  ttl: {
+    type: duration,
+    help: 'Time after which each row expires, from its write, such as 30s, 5m, 12h or 7d. A row of a dump keeps an earlier expiry.',
+  },
   sync: {
     help: 'Also delete the keys that the file lacks. To delete more than a tenth of the keys, a script needs --max-deletes, and a terminal asks.',
   },

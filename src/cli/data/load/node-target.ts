@@ -215,10 +215,19 @@ export class NodeTarget implements LoadTarget {
   #writes(entries: readonly Entry[]): string {
     const format = this.#format.value;
     return JSON.stringify(
-      entries.map(({ key, json }) =>
-        json === null ? { key, delete: true } : { key, value: textOfJson(json, format), ttlMs: this.#flags.ttl },
-      ),
+      entries.map((entry) => {
+        const { key, json, contentType } = entry;
+        if (json === null) return { key, delete: true };
+        return { key, value: textOfJson(json, format), contentType, ...this.#expiryOf(entry) };
+      }),
     );
+  }
+
+  /** Returns the row's own expiry or that of --ttl, whichever is earlier. */
+  #expiryOf({ expiresAtMs }: Entry): { readonly ttlMs?: number | undefined; readonly expiresAt?: number } {
+    const { ttl } = this.#flags;
+    const isOwn = expiresAtMs !== undefined && (ttl === undefined || expiresAtMs < Date.now() + ttl);
+    return isOwn ? { expiresAt: expiresAtMs } : { ttlMs: ttl };
   }
 
   #batch(body: Buffer<ArrayBuffer>, type = 'application/json'): Promise<string> {
@@ -226,9 +235,15 @@ export class NodeTarget implements LoadTarget {
     return askNode(this.#flags, { method: 'POST', path: '/batch', query: {}, headers, body });
   }
 
-  async #put({ key, json }: Entry): Promise<readonly Failure[]> {
+  async #put(entry: Entry): Promise<readonly Failure[]> {
+    const { key, json, contentType } = entry;
     const body = Buffer.from(textOfJson(json!, this.#format.value));
-    await askNode(this.#flags, { method: 'PUT', query: { key, ttlMs: this.#flags.ttl?.toString() }, body });
+    const expiry = this.#expiryOf(entry);
+    const ttlMs = expiry.expiresAt === undefined ? expiry.ttlMs : Math.max(1, expiry.expiresAt - Date.now());
+    // With this content type, the node would store the text without converting it to the table's format.
+    const skipsFormat = this.hasValueFormat && /^application\/octet-stream/i.test(contentType ?? '');
+    const headers = contentType === undefined || skipsFormat ? {} : { 'content-type': contentType };
+    await askNode(this.#flags, { method: 'PUT', query: { key, ttlMs: ttlMs?.toString() }, headers, body });
     return [];
   }
 }

@@ -1,10 +1,11 @@
+import type { RowFacts } from '../row-files/row.ts';
 import type { RowBlock } from '../row-files/row-block.ts';
 
 /** The largest number of writes that a node takes in one batch of JSON. */
 export const entriesMax = 1_000;
 
 /** A row to write. */
-export interface Entry {
+export interface Entry extends RowFacts {
   /**
    * The key's text, as in the HTTP parameter `key`. For a deletion, it is the key in the form that
    * `LoadTarget.storedKeys` returned.

@@ -3,7 +3,7 @@ import { membersOf } from '../../../formats/json/text.ts';
 import { FatalError } from '../../../runtime/errors.ts';
 import { openBytes } from './byte-source.ts';
 import { ColumnEvidence } from './cell-types.ts';
-import { headingCell, keyColumn, valueColumn } from './dump-cells.ts';
+import { factsCell, headingCell, keyColumn, valueColumn } from './dump-cells.ts';
 import { FileText } from './file-text.ts';
 import { jsonLines } from './json-records.ts';
 import { type ColumnType, columnsMax, shown } from './row.ts';
@@ -17,6 +17,8 @@ export interface DumpEntry {
    * keep the order of the object's members, because another order would give a different string.
    */
   readonly isText: boolean;
+  /** The JSON of the value's expiry and content type, if it has either. */
+  readonly facts?: string | undefined;
 }
 
 /** Matches the characters that CSV parsers change or reject: carriage returns, NUL and unpaired surrogates. */
@@ -93,7 +95,7 @@ class MemberColumns {
 
   #insert(name: string, place: number): number | undefined {
     const isReserved = name === keyColumn || name === valueColumn;
-    if (isReserved || name.length > 100 || unsafeText.test(name) || this.list.length + 1 === columnsMax) {
+    if (isReserved || name.length > 100 || unsafeText.test(name) || this.list.length + 2 === columnsMax) {
       return undefined;
     }
     this.list.splice(place, 0, new DumpColumn(name));
@@ -111,6 +113,7 @@ export async function* csvDump(pages: AsyncIterable<readonly DumpEntry[]>): Asyn
   const whole = new DumpColumn(valueColumn);
   let count = 0;
   let isAscii = true;
+  let hasFacts = false;
   // Returns a value's JSON for a dump that has each whole value in one column. `isText` means that the dumped table
   // stores strings, and that this string held a JSON object. Turn the object back into a string, so that all cells of
   // the column are strings and the column gets the type text.
@@ -123,11 +126,12 @@ export async function* csvDump(pages: AsyncIterable<readonly DumpEntry[]>): Asyn
           throw new FatalError(`CSV cannot carry the key ${shown(entry.key)}: use --format jsonl`);
         }
         if (members?.add(entry) === false) members = undefined;
+        hasFacts ||= entry.facts !== undefined;
         whole.add(wholeJson(entry.json, entry.isText));
       }
       count += entries.length;
       const lines = entries
-        .map(({ key, json, isText }) => `${Number(isText)}${JSON.stringify(key)}\t${json}\n`)
+        .map(({ key, json, isText, facts = '' }) => `${Number(isText)}${JSON.stringify(key)}\t${facts}\t${json}\n`)
         .join('');
       isAscii &&= Buffer.byteLength(lines) === lines.length;
       yield lines;
@@ -137,15 +141,18 @@ export async function* csvDump(pages: AsyncIterable<readonly DumpEntry[]>): Asyn
   const bytes = await openBytes(surveyed());
   try {
     const columns = members?.list ?? [whole];
+    const header = [keyColumn, ...columns.map((column) => column.settle(count)), ...(hasFacts ? [factsCell] : [])];
     // Without a BOM, Excel does not read the file as UTF-8.
-    yield `${isAscii ? '' : '\ufeff'}${csvLine([keyColumn, ...columns.map((column) => column.settle(count))])}`;
+    yield `${isAscii ? '' : '\ufeff'}${csvLine(header)}`;
     for await (const records of jsonLines(new FileText(bytes, 'utf-8'))) {
       const lines = records.map(({ text }) => {
         const tabAt = text.indexOf('\t');
-        const json = text.slice(tabAt + 1);
+        const jsonAt = text.indexOf('\t', tabAt + 1) + 1;
+        const json = text.slice(jsonAt);
+        const facts = hasFacts ? [text.slice(tabAt + 1, jsonAt - 1)] : [];
         const values = new Map(members ? membersOf(json) : [[valueColumn, wholeJson(json, text.startsWith('1'))]]);
         const key = guarded(textOf(text.slice(1, tabAt)));
-        return csvLine([key, ...columns.map((column) => column.cell(values.get(column.name)))]);
+        return csvLine([key, ...columns.map((column) => column.cell(values.get(column.name))), ...facts]);
       });
       yield lines.join('');
     }

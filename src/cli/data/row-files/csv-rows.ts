@@ -17,11 +17,22 @@ import {
   isKeyValueHeader,
   missingKey,
 } from './csv-records.ts';
-import { type Heading, headingOf, unguarded, valueColumn } from './dump-cells.ts';
+import { factsCell, type Heading, headingOf, unguarded, valueColumn } from './dump-cells.ts';
 import type { FileText } from './file-text.ts';
 import { KeySet } from './key-set.ts';
-import { columnsMax, indexOfColumn, type Row, RowError, rowWithoutKey, ShapeError, shown, shownList } from './row.ts';
+import {
+  columnsMax,
+  indexOfColumn,
+  type Row,
+  RowError,
+  type RowFacts,
+  rowWithoutKey,
+  ShapeError,
+  shown,
+  shownList,
+} from './row.ts';
 import { rowsOfBlocks } from './row-block.ts';
+import { parseFacts } from './row-facts.ts';
 import type { RowOptions } from './row-flags.ts';
 import { leavesRowsOut, RowSieve } from './row-sieve.ts';
 
@@ -33,6 +44,8 @@ interface Layout {
   /** The indexes of the key columns. The list is empty if the keys are the numbers of the rows. */
   readonly keyIndexes: readonly number[];
   readonly isDump: boolean;
+  /** The index of a dump's column with expiry and content type, or -1. */
+  readonly factsIndex: number;
   /**
    * Whether the file has only a key column and a value column. The second column is then the whole value, and not one
    * of its fields.
@@ -158,12 +171,13 @@ async function read(
   const columns = typedColumns(surveyed, header.delimiter, options);
   const keyColumns = keyIndexes.map((index) => columns[index]!);
   const valueColumns = columns.filter(({ index, evidence }) => {
-    if (index === 0 && (isDump || layout.isKeyValue)) return false;
+    if (index === layout.factsIndex || (index === 0 && (isDump || layout.isKeyValue))) return false;
     return isDump || !isBlankCell(header.cells[index] ?? '') || evidence?.kind !== 'empty' || evidence.markerCount > 0;
   });
   const keyOf = keyColumns.length === 0 ? undefined : keyWriter(keyColumns, isDump);
+  const valueIndex = layout.factsIndex === 1 ? 2 : 1;
   const jsonOf = layout.isKeyValue
-    ? ({ cells, line }: CsvRecord): string => cellJson(columns[1]!, cells[1]!, line, isDump)
+    ? ({ cells, line }: CsvRecord): string => cellJson(columns[valueIndex]!, cells[valueIndex]!, line, isDump)
     : objectWriter(valueColumns, isDump);
   // Read the file again to collect its keys, if they are composite or are numbers other than plain integers. The text
   // of such keys depends on the column types, which were not known during the first reading.
@@ -218,6 +232,7 @@ async function read(
           line: record.line,
           key: keyOf?.(record) ?? String(++number),
           json: jsonOf(record),
+          ...factsOf(record, layout),
         }));
       }
     },
@@ -258,6 +273,7 @@ class Survey {
     const columns = this.#columns;
     this.count += 1;
     this.#addKey(record);
+    factsOf(record, this.#layout);
     let length = 0;
     for (let index = 0; index < columns.length; index += 1) {
       columns[index]!.evidence?.add(cells[index]!, line);
@@ -312,6 +328,10 @@ class Survey {
   }
 }
 
+function factsOf({ cells, line }: CsvRecord, { factsIndex }: Layout): RowFacts | undefined {
+  return factsIndex < 0 || isBlankCell(cells[factsIndex]!) ? undefined : parseFacts(cells[factsIndex]!, line);
+}
+
 /** Returns the index of the first key column that is empty in a row. */
 function blankKeyIndex(cells: readonly string[], { keyIndexes, isDump }: Layout): number | undefined {
   return keyIndexes.find((index) => isBlankCell(cells[index]!) || (isDump && cells[index] === "'"));
@@ -327,7 +347,10 @@ function layoutOf(header: Header, options: RowOptions): Layout {
       isDump ? headingOf(cell) : { name: cell.trim() || `column${index + 1}`, type: undefined, isOptional: false },
   );
   const names = headings.map(({ name }) => name);
-  const repeated = names.find((name, index) => names.indexOf(name) < index);
+  const factsIndex = isDump ? cells.indexOf(factsCell) : -1;
+  // `parseFacts` checks these cells, and has a better message than the check of a JSON column.
+  if (factsIndex >= 0) headings[factsIndex] = { ...headings[factsIndex]!, type: 'text' };
+  const repeated = names.find((name, index) => names.indexOf(name) < index && index !== factsIndex);
   if (repeated !== undefined) {
     throw new RowError(`the header on line ${header.line} has the column ${shown(repeated)} twice: rename one`);
   }
@@ -353,8 +376,9 @@ function layoutOf(header: Header, options: RowOptions): Layout {
     if (index < 0) throw new RowError(`--type names ${shown(name)}, but the columns are ${shownList(names)}`);
     headings[index] = { ...headings[index]!, type };
   }
-  const isKeyValue = isPairs || (isDump && names.length === 2 && names[1] === valueColumn);
-  return { header, hasHeader, headings, keyIndexes, isDump, isKeyValue };
+  const width = factsIndex < 0 ? names.length : names.length - 1;
+  const isKeyValue = isPairs || (isDump && width === 2 && names.includes(valueColumn));
+  return { header, hasHeader, headings, keyIndexes, isDump, factsIndex, isKeyValue };
 }
 
 /** Yields the records below the header, each with a cell for every column. */

@@ -13,6 +13,12 @@ export const keyColumn = '_key';
  */
 export const valueColumn = '_value';
 
+/**
+ * The header cell of the column with the rows' expiry and content type. No member can have it, because it repeats the
+ * name of the key column, and a member named `_key:json` gets a type appended.
+ */
+export const factsCell = `${keyColumn}:json`;
+
 export interface Heading {
   readonly name: string;
   /** The declared type, or undefined if the type has to be found from the cells. */

@@ -156,6 +156,8 @@ class LineChecker {
     const record = this.lines.record();
     if (record === undefined) return;
     const key = this.#survey.add(record);
+    // Blocks have no room for an expiry or a content type.
+    if (this.#survey.hasFacts) throw new UnusualFile();
     this.bytesMax = Math.max(this.bytesMax, key.includes('\0') ? Number.POSITIVE_INFINITY : 3 * key.length);
   }
 

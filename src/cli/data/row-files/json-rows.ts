@@ -11,17 +11,19 @@ import {
   indexOfColumn,
   type Row,
   RowError,
+  type RowFacts,
   rowWithoutKey,
   shown,
   shownList,
 } from './row.ts';
+import { factsMember, parseFacts } from './row-facts.ts';
 import type { RowOptions } from './row-flags.ts';
 import { leavesRowsOut, RowSieve } from './row-sieve.ts';
 
 type Members = Readonly<Record<string, unknown>>;
 
-/** The members that an entry may have: `key` and `value`, as in a dump, and the metadata that `scan --json` adds. */
-const entryMembers = new Set(['key', 'value', 'partition', 'offset', 'timestamp', 'schema']);
+/** The members that an entry may have: those of a dump, and the metadata that `scan --json` adds. */
+const entryMembers = new Set(['key', 'value', 'partition', 'offset', 'timestamp', 'schema', factsMember]);
 const types: Readonly<Record<string, ColumnType>> = { string: 'text', number: 'number', boolean: 'boolean' };
 
 /**
@@ -82,6 +84,8 @@ export class JsonSurvey {
   readonly isEntries: boolean;
   /** The names of the key columns, as the first row spells them. */
   keyColumns: readonly string[] | undefined;
+  /** Whether some row of a dump has an expiry or a content type. */
+  hasFacts = false;
   readonly #options: RowOptions;
   readonly #columns = new Map<string, ColumnType | undefined>();
 
@@ -101,6 +105,10 @@ export class JsonSurvey {
     const members = parsed(record);
     this.keyColumns ??= keyColumnsOf(members, record.line, this.#options);
     if (this.isEntries) checkEntry(members, record.line);
+    if (this.isEntries && factsMember in members) {
+      this.hasFacts = true;
+      factsOf(members, record.line);
+    }
     const key = this.#options.rowNumbers ? String(this.keys.size + 1) : keyOf(record, members, this.keyColumns);
     this.keys.add(key, record.line);
     addColumns(this.#columns, this.isEntries ? { value: members.value } : members);
@@ -113,6 +121,7 @@ export class JsonSurvey {
       line: record.line,
       key: this.keyOf(record, number),
       json: compacted(this.isEntries ? memberOf(record.text, 'value') : record.text),
+      ...(this.hasFacts && factsOf(parsed(record), record.line)),
     };
   }
 
@@ -164,6 +173,10 @@ function keyColumnsOf(
   });
   if (new Set(found).size < found.length) throw new RowError('--key names a column twice: remove one');
   return found;
+}
+
+function factsOf(members: Members, line: number): RowFacts | undefined {
+  return factsMember in members ? parseFacts(JSON.stringify(members[factsMember]), line) : undefined;
 }
 
 function checkEntry(members: Members, line: number): void {

@@ -9,7 +9,13 @@ export interface FileColumn {
   readonly type: ColumnType;
 }
 
-export interface Row {
+/** What a dump knows about a value besides its content. */
+export interface RowFacts {
+  readonly expiresAtMs?: number | undefined;
+  readonly contentType?: string | undefined;
+}
+
+export interface Row extends RowFacts {
   /** The line of the file on which the row begins. */
   readonly line: number;
   /**

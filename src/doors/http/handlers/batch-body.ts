@@ -2,6 +2,7 @@ import { compact, itemsOf } from '../../../formats/json/text.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
 import { scriptInUtf8, TextError } from '../../../runtime/text-file.ts';
 import type { Key, TableApi, Write } from '../../../table/api/table-api.ts';
+import { isContentType, isExpiry } from '../../../table/write/write-checks.ts';
 import type { BodyLimit } from '../body.ts';
 import { conditionFrom } from '../conditions.ts';
 import { parseObject } from '../json.ts';
@@ -38,6 +39,8 @@ const writeMembers = [
   'encoding',
   'delete',
   'ttlMs',
+  'expiresAt',
+  'contentType',
   'ifMatch',
   'ifNoneMatch',
   'headers',
@@ -90,21 +93,34 @@ export function parseBatch(body: Buffer | undefined, table: TableApi): Batch {
         encoding,
         delete: deletes,
         ttlMs: ttl,
+        expiresAt,
+        contentType,
         ifMatch,
         ifNoneMatch,
         keepHeaders = false,
       } = write as Members;
       // A deletion may have `"value":null`, because generated clients send null for a member that is not set.
-      const isDeletion = deletes === true && (value ?? null) === null && ttl === undefined && encoding === undefined;
+      const isDeletion =
+        deletes === true &&
+        (value ?? null) === null &&
+        [ttl, expiresAt, contentType, encoding].every((each) => each === undefined);
       if (!isDeletion && (value === undefined || (deletes ?? false) !== false)) {
-        throw invalid(`${place} must have "value", or "delete":true without "ttlMs" and "encoding".`);
+        throw invalid(
+          `${place} must have "value", or "delete":true without "ttlMs", "expiresAt", "contentType" and "encoding".`,
+        );
       }
       if (ttl !== undefined && typeof ttl !== 'number') throw invalid(`${place}.ttlMs must be a number.`);
+      if (expiresAt !== undefined && (!isExpiry(expiresAt) || ttl !== undefined)) {
+        throw invalid(`${place}.expiresAt must be a time in milliseconds since 1970, and goes without "ttlMs".`);
+      }
+      if (!isContentType(contentType)) throw invalid(`${place}.contentType must be 1 to 256 characters of ASCII.`);
       if (typeof keepHeaders !== 'boolean') throw invalid(`${place}.keepHeaders must be true or false.`);
       return {
         key: keyOf(key, `${place}.key`),
         value: isDeletion ? null : givenValue({ value, valueJson: valueJson!, encoding }, place),
         ttlMs: ttl === undefined ? undefined : ttlMs.read(String(ttl), `${place}.ttlMs`),
+        expiresAtMs: expiresAt,
+        contentType,
         onlyIf: conditionFrom(tag(ifMatch, `${place}.ifMatch`), tag(ifNoneMatch, `${place}.ifNoneMatch`), table),
         headers: headersJson === undefined ? undefined : parseHeaders(Buffer.from(headersJson), `${place}.headers`),
         keepsHeaders: keepHeaders,
