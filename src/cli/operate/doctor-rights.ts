@@ -18,7 +18,7 @@ export async function rightsFaults(brokers: Brokers, topic: string, isReadOnly: 
   const name = `topic "${topic}"`;
   if (needed.includes('Read')) lacks(needed, name, 'a node cannot serve it');
   else if (needed.includes('Write')) lacks(needed, name, 'writes fail', 'If nodes only read, set READ_ONLY=true.');
-  else lacks(needed, name, 'a node cannot check that it is compacted');
+  else lacks(needed, name, 'a node cannot check that it is compacted, and takes writes only with ALLOW_RETENTION=true');
   if (isReadOnly) return problems;
 
   const side = topic + membersSuffix;

@@ -81,7 +81,7 @@ export const options = {
     env: 'ALLOW_RETENTION',
     type: boolean,
     default: 'false',
-    help: 'Serve topics from which Kafka deletes old records: those with delete in cleanup.policy, and a limit in retention.ms or retention.bytes. A value vanishes when Kafka deletes its record.',
+    help: 'Serve topics from which Kafka deletes old records: those with delete in cleanup.policy, and a limit in retention.ms or retention.bytes. A value vanishes when Kafka deletes its record. It also allows writes to a topic whose settings the login may not read.',
   },
   rows: {
     env: 'ROWS',
