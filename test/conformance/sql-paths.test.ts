@@ -51,7 +51,7 @@ const struct = {
 };
 const kinds: Record<string, { settings: object; rowOf(id: number): string }> = {
   plain: { settings: {}, rowOf: plainRow },
-  strict: { settings: { types: { 'data.a.a': 'number', 'data.b.a': 'time' } }, rowOf: plainRow },
+  declared: { settings: { types: { 'data.a.a': 'number', 'data.b.a': 'time' } }, rowOf: plainRow },
   typed: {
     settings: { valueFormat: 'connect' },
     rowOf: (id) =>
@@ -111,7 +111,7 @@ describe('paths into JSON, compared with PostgreSQL', function () {
     });
     stops.push(() => node.end());
     await node.ready();
-    ours = await session({ port, options: '-c bitacora.records=complete' });
+    ours = await session({ port });
   });
 
   after(async () => {
@@ -151,26 +151,25 @@ describe('paths into JSON, compared with PostgreSQL', function () {
     });
   }
 
-  it('fails on a text that SQL cannot hold, anywhere in the value, but only in rows that it reads', async () => {
+  it('reads a path beside a text that SQL cannot hold', async () => {
     const texts = [
       `select count(*) from t where odd->>'a' = 'y' and id = 500`,
       `select odd->'a' from t where id = 501`,
       `select count(case when id < 500 then odd->>'a' end) from t`,
     ];
-    expect(await compare('plain', 'odd', texts)).to.deep.equal(['22P05', '22P02', ['["500"]']]);
-    expect(await compare('strict', 'odd', texts)).to.deep.equal([['["0"]'], ['["\\"x\\""]'], ['["500"]']]);
+    expect(await compare('plain', 'odd', texts)).to.deep.equal([['["0"]'], ['["\\"x\\""]'], ['["500"]']]);
   });
 
-  it('does not count a row with such a text towards a limit if the path is compared with NULL', async () => {
+  it('fills a limit if the path is compared with NULL', async () => {
     const text = `select id from t where odd->>'a' = null or id > 550 order by id limit 2`;
     expect(await compare('plain', 'odd', [text])).to.deep.equal([['["551"]', '["552"]']]);
   });
 
   it('finds the first and the newest matches of a path beside the whole value', async () => {
     const text = `select id, odd from t where odd->>'a' = 'y' and id > 590`;
-    const outcomes = await compare('strict', 'odd', [`${text} limit 2`]);
+    const outcomes = await compare('declared', 'odd', [`${text} limit 2`]);
     expect(outcomes[0]).to.have.length(2);
-    const newest = `${text.replace(' t ', ' strict_log ')} order by _timestamp desc nulls last, id desc limit 1`;
+    const newest = `${text.replace(' t ', ' declared_log ')} order by _timestamp desc nulls last, id desc limit 1`;
     expect(await ours(newest)).to.deep.equal([['599', '{"a":"y"}']]);
   });
 
@@ -230,6 +229,6 @@ describe('paths into JSON, compared with PostgreSQL', function () {
     const outcomes = await compare('plain', 'data', texts);
     expect(outcomes.every(Array.isArray)).to.equal(true);
     await ours('begin isolation level repeatable read');
-    await compare('strict', 'data', pathStatements(random)).finally(() => ours('rollback'));
+    await compare('declared', 'data', pathStatements(random)).finally(() => ours('rollback'));
   });
 });

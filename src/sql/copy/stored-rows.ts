@@ -186,7 +186,7 @@ export class StoredRows {
   async copy(query: string): Promise<void> {
     const writes = [attachSql(this.#database), `create table ${this.relation} as ${query}`];
     await this.#snapshots.changing(() => this.#write(writes));
-    this.insertedCount = await this.count('true');
+    this.insertedCount = await this.#count();
   }
 
   /** Returns the memory that DuckDB uses for all of its tables and statements. */
@@ -209,9 +209,9 @@ export class StoredRows {
   }
 
   /** Counts the written rows for which a condition holds. */
-  async count(condition: string): Promise<number> {
+  async #count(): Promise<number> {
     const connection = await this.#connection;
-    const result = await connection.runAndReadAll(`select count(*) from ${this.relation} where ${condition}`);
+    const result = await connection.runAndReadAll(`select count(*) from ${this.relation}`);
     return Number(result.getRows()[0]![0]);
   }
 

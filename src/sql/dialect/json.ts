@@ -82,7 +82,7 @@ export function cellIn(whole: Value, path: JsonPath): string {
 }
 
 /** Returns SQL that tests whether a path's cell stands for an error. */
-export function isFault(cell: string): string {
+function isFault(cell: string): string {
   return `starts_with(${cell}, '${faultMark}"')`;
 }
 

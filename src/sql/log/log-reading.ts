@@ -299,7 +299,7 @@ export class LogReading {
     const { filter, page } = plan.get(name)!;
     const whole = { ...allTime, sinceMs: this.#coverages.get(name)!.completeSinceMs };
     const { relation } = within(this.#inMemory.get(name)!, whole);
-    const sql = `select count(*) from ${relation} where ${filter} and ${page!.counted ?? true}`;
+    const sql = `select count(*) from ${relation} where ${filter}`;
     return Number((await connection.runAndReadAll(sql)).getRows()[0]![0]) >= page!.count;
   }
 

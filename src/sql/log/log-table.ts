@@ -7,7 +7,6 @@ import { absentName, type CopiedTable } from '../copy/shape.ts';
 import { StoredRows } from '../copy/stored-rows.ts';
 import { aboutUndecoded } from '../copy/undecoded.ts';
 import { sqlErrorOf } from '../dialect/errors.ts';
-import { isFault } from '../dialect/json.ts';
 import { type Notice, notice } from '../notice.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import type { LogAsk, LogReply } from './answers.ts';
@@ -15,7 +14,7 @@ import { allTime, overlapOf, type TimeRange } from './coverage.ts';
 import type { KeptRead, Scope } from './kept-read.ts';
 import type { Counted, PinnedCounts } from './pinned-counts.ts';
 import { UndecodedRecords } from './undecoded-records.ts';
-import { limitOf, type Page, type Wanted } from './wanted.ts';
+import { limitOf, type Wanted } from './wanted.ts';
 
 /** The error of a statement that the log cannot answer, although memory could give a part of the result. */
 export class LogFailure extends SqlError {}
@@ -192,7 +191,7 @@ export class LogTable {
       }
       this.#keepOnly(wanted);
       if (stored.needsFlush || isPlainLimit || gaps) await this.#flush(wanted, isPlainLimit || gaps !== undefined);
-      if (isPlainLimit && (await fills(stored, wanted.page!))) return undefined;
+      if (isPlainLimit && stored.insertedCount >= wanted.page!.count) return undefined;
     }
     return found;
   }
@@ -309,8 +308,7 @@ export class LogTable {
     const columns = [...reader.columns.filter(({ storedName }) => storedNames.has(storedName)), ...reader.pathColumns];
     const choosing = paths.flatMap(({ storedName, onlyChooses }) => (onlyChooses ? storedName : []));
     for (const name of choosing) this.skipped.add(name);
-    // The marks of errors stay, because a page does not count their rows.
-    const emptied = choosing.map((name) => `case when ${isFault(name)} then ${name} end as ${name}`);
+    const emptied = choosing.map((name) => `null::text as ${name}`);
     const kept = emptied.length > 0 ? `select * replace (${emptied}) ` : '';
     const choice = `${kept}where ${hasOnlyTexts && !page ? 'true' : filter}${page ? limitOf(page) : ''}`;
     try {
@@ -331,10 +329,6 @@ export class LogTable {
 /** Throws an error of DuckDB as the statement's own, unless more memory would help. */
 export function failInSql(error: unknown): never {
   throw isOutOfMemory(error) ? error : sqlErrorOf(error);
-}
-
-async function fills(stored: StoredRows, { count, counted }: Page): Promise<boolean> {
-  return stored.insertedCount >= count && (counted === undefined || (await stored.count(counted)) >= count);
 }
 
 function rowCountOf({ rows, vectors }: LogBatch): number {

@@ -5,7 +5,7 @@ import type { RequiredText } from '../copy/required-text.ts';
 import { absentName, type CopiedTable } from '../copy/shape.ts';
 import { cast } from '../dialect/calls.ts';
 import type { Foreseen } from '../dialect/dialect.ts';
-import { cellIn, cellValue, hopOf, isFault } from '../dialect/json.ts';
+import { cellIn, cellValue, hopOf } from '../dialect/json.ts';
 import { comparable } from '../dialect/keys.ts';
 import { columnOf } from '../dialect/queries.ts';
 import { orderBy } from '../dialect/scope.ts';
@@ -46,8 +46,6 @@ export interface Page {
   /** It is empty if any rows will do. */
   readonly order: string;
   readonly isNewestFirst: boolean;
-  /** If set, only rows with this condition count. A path fails on the others, and the statement may drop them. */
-  readonly counted: string | undefined;
 }
 
 interface Filter extends Pick<Wanted, 'term' | 'texts' | 'hasOnlyTexts'> {
@@ -85,11 +83,9 @@ export function mayHaveNewest({ page, range }: Wanted, { records }: Statement): 
   return records !== 'complete' || isBounded || /^[^,]* nulls last/.test(page.order);
 }
 
-/** Returns the SQL after WHERE that keeps the rows of a page, and all that do not count towards it. */
-export function limitOf({ count, order, counted }: Page): string {
-  if (counted === undefined) return `${order} limit ${count}`;
-  const place = `row_number() over (partition by ${counted}${order || ' order by rowid'})`;
-  return ` qualify not ${counted} or ${place} <= ${count} order by rowid`;
+/** Returns the SQL after WHERE that keeps the rows of a page. */
+export function limitOf({ count, order }: Page): string {
+  return `${order} limit ${count}`;
 }
 
 class Chooser {
@@ -98,8 +94,8 @@ class Chooser {
   readonly #postgres: Postgres;
   readonly #paths: readonly StoredPath[];
   readonly #spared: JsonReads['spared'];
-  /** The SQL for the cell of each path that the filter tests. */
-  readonly #tested = new Map<StoredPath, string>();
+  /** The paths that the filter tests. */
+  readonly #tested = new Set<StoredPath>();
 
   constructor(foreseen: Foreseen, table: CopiedTable, { paths, spared }: JsonReads, postgres: Postgres) {
     const wholeOf = (column: string): string =>
@@ -144,8 +140,7 @@ class Chooser {
       direction: `${isDescending ? 'desc' : 'asc'} nulls ${hasNullsFirst ? 'first' : 'last'}`,
     }));
     const isNewestFirst = sorts[0]?.value.sql === '_timestamp' && order[0]!.isDescending;
-    const faults = [...this.#tested.values()].map(isFault).join(' or ');
-    return { count, order: orderBy(sorts), isNewestFirst, counted: faults ? `((${faults}) is not true)` : undefined };
+    return { count, order: orderBy(sorts), isNewestFirst };
   }
 
   #filter(condition: Condition): Filter {
@@ -180,10 +175,9 @@ class Chooser {
     // The statement does not evaluate a path that it compares with NULL.
     if (test.sql === 'false') return test;
     if (test === unknown) return unknown;
-    this.#tested.set(path, cell);
+    this.#tested.add(path);
     const texts = test.texts?.map(({ text }) => ({ storedName: cell, text }));
-    // A row on which the path fails is kept, because only the statement knows whether it evaluates the path there.
-    return { ...test, texts, sql: `(case when ${isFault(cell)} then true else ${test.sql} end)` };
+    return { ...test, texts };
   }
 
   /** A copy has no column for a path if it has the whole value. */
