@@ -53,9 +53,11 @@ export class UsualRows {
   readonly #expected: (Member | undefined)[] = [];
   /** Holds for each column where `memberPlaces` has its member of the current row, or -1. */
   readonly #found: number[];
+  readonly #unfitPlace: number;
 
   constructor(columns: readonly UsualColumn[], { types }: FeedFacts) {
     this.#found = columns.map(() => -1);
+    this.#unfitPlace = columns.findIndex(({ name }) => name === '_unfit');
     this.#ownReaders = columns.map(({ name }) => ownReaders.get(name));
     this.#valueReaders = columns.map(({ type, usualField: field }, place) => {
       if (field === undefined) return undefined;
@@ -66,7 +68,11 @@ export class UsualRows {
   }
 
   cutterOf(places: readonly number[]): RowCutter<Row> {
-    const areUsual = places.every((place) => this.#valueReaders[place] ?? this.#ownReaders[place]);
+    // `_unfit` is NULL if all other values of the row are usual, which only a statement with all columns finds out.
+    const hasAll = new Set(places).size === this.#found.length;
+    const areUsual = places.every(
+      (place) => this.#valueReaders[place] ?? this.#ownReaders[place] ?? (hasAll && place === this.#unfitPlace),
+    );
     return (id, decoded) => (areUsual ? this.#cut(id, decoded, places) : undefined);
   }
 

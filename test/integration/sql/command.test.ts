@@ -88,6 +88,12 @@ describe(`bitacora sql, on ${kafkaName}`, function () {
     expect(code).to.equal(2);
   });
 
+  it('refuses the variable that asks for lax columns', async () => {
+    const { code, stderr } = await runCli(kafka, ['sql', 'select 1'], '', { BITACORA_STRICT_COLUMNS: 'false' });
+    expect(stderr).to.include('BITACORA_STRICT_COLUMNS').and.include('Upgrade steps');
+    expect(code).to.equal(1);
+  });
+
   it('asks a node with the token, and sends the parameters', async () => {
     const access = new AccessFile({ ana: ['read', 'sql'], bo: ['read'] });
     const settings = { BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: 'customers', ACCESS_FILE: access.path };

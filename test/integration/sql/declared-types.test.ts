@@ -145,7 +145,6 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
       end: i,
       'log.level': 'warn',
       tags: ['a', `t${i}`],
-      note: ['cut \ud83d', 'cut', 'whole'][i],
       plane: ['N1', 'NA', 'N2'][i],
       spans: [{ traceId: Buffer.alloc(16, 0xf0 + i).toString('base64') }],
       ship: { city: 'Vigo', kg: `${9 + i}`, at: `2026-03-01T1${i}:00:00Z`, tax: ['1', 'NA', '3'][i] },
@@ -171,7 +170,6 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
         ['select count(*) from flights where distance is null', 1],
         ['select min(distance / fare) from flights where id = 1', 1245.75],
         ['select sum(tip) from flights where id < 2', 0.3],
-        ["select count(*) from flights where note like 'cut%'", 2],
         ['select max(took) from flights', '00:02:00'],
         ['select sum(fare) / count(*) / 2 from flights', 4.5],
         ["select count(*) from flights where departed >= '2026-03-01 11:00'", 2],
@@ -282,6 +280,18 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
       const found = await explored.ask('POST', '/rpc/query?table=uuids', { where });
       expect(found.json().entries, JSON.stringify(where)).to.have.length(5);
     }
+  });
+
+  it('refuses to compare a text that was cut inside an emoji, and names the type that mends it', async () => {
+    await fill(
+      'notes',
+      ['cut \ud83d', 'cut', 'whole'].map((note) => JSON.stringify({ note })),
+    );
+    const sql = "select note from notes where note like 'cut%' order by 1";
+    const { rows, remedy } = await run(sql);
+    expect([rows, remedy?.types]).to.deep.equal([undefined, [{ table: 'notes', field: 'note', type: 'text' }]]);
+    await explored.read('notes', { valueFormat: 'json', types: { note: 'text' } });
+    expect((await run(sql)).rows).to.deep.equal([['cut'], ['cut \ufffd']]);
   });
 
   it('reads a header beside a binary one', async () => {

@@ -561,7 +561,7 @@ describe('statements that the node answers itself', function () {
     const topic = await open('idle', []);
     const lookUp = async (key: string) => {
       const [parsed] = await sql.split(viaNode, ` select * from idle where _key = '${key}';`, signal);
-      return (await rowsOf(parsed!.text))![0]!.slice(0, -3);
+      return (await rowsOf(parsed!.text))![0]!.slice(0, -4);
     };
     const pool = async () => [
       await sql.split(viaNode, 'DISCARD ALL', signal),

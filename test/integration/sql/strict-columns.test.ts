@@ -159,18 +159,18 @@ describe('columns with declared types', function () {
     expect(await numbersOf(text)).to.equal('1,2,1');
   });
 
-  it('give exact results beside a huge number in a decimal that is not strict', async () => {
-    const { write, numbersOf } = await openPrices('loose', { types: { d: 'decimal' } });
+  it('give exact results beside a huge number in a declared number', async () => {
+    const { write, numbersOf } = await openPrices('huge', { types: { d: 'number' } });
     for (const power of [37n, 300n]) {
       write('odd', `1e${power}`);
       const huge = 10n ** power;
       for (const [text, expected] of Object.entries({
-        'select max(d), min(d), sum(d), count(distinct d) from loose': [huge, 0.49, huge + 1989n, 3],
-        'select avg(d), sum(d * 2), sum(round(d, 1)) from loose where d < 20': [9.945, 3978, 1990],
-        'select d from loose group by d order by d desc': [huge, 19.4, 0.49],
-        "select d from loose where _key in ('k0', 'odd') order by _key": [0.49, huge],
-        "select d from loose where _key = 'k1' and d = 19.40": [19.4],
-        'select d from loose where d >= 1e37': [huge],
+        'select max(d), min(d), sum(d), count(distinct d) from huge': [huge, 0.49, huge + 1989n, 3],
+        'select avg(d), sum(d * 2), sum(round(d, 1)) from huge where d < 20': [9.945, 3978, 1990],
+        'select d from huge group by d order by d desc': [huge, 19.4, 0.49],
+        "select d from huge where _key in ('k0', 'odd') order by _key": [0.49, huge],
+        "select d from huge where _key = 'k1' and d = 19.40": [19.4],
+        'select d from huge where d >= 1e37': [huge],
       })) {
         expect(await numbersOf(text), text).to.equal(expected.map((each) => plainNumber(`${each}`)).join());
       }

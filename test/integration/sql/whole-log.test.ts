@@ -271,8 +271,9 @@ describe('SQL over the whole log', function () {
     }
   });
 
-  it('reads only memory on a node unless the session asks, and shows no other session what it has read', async () => {
-    const { rows, failure, notices } = await session('ana');
+  it('reads only memory if the session asks, and shows no other session what it has read', async () => {
+    expect(await (await session('ana')).rows('show bitacora.records')).to.deep.equal([['complete']]);
+    const { rows, failure, notices } = await session('ana', 'memory');
     expect(await rows('show bitacora.records')).to.deep.equal([['memory']]);
     expect(Number(await rows('select count(*) from events'))).to.be.within(1, count / 2);
     expect(notices.join()).to.include('"events" lacks records');
@@ -501,10 +502,10 @@ describe('SQL over the whole log', function () {
       const widened = 'select max(n) from events';
       expect((await client.query({ name: 'named', text: widened })).rows).to.deep.equal([{ max: '5000000000.0' }]);
       expect(await describedRows(client, 'select max(n)::int8 from events')).to.deep.equal([['5000000000']]);
+      expect(await describedRows(client, widened).catch(shownError)).to.match(/^0A000 Older records .* cast/);
+      await rows(`set bitacora.records = 'log'`);
       expect(await describedRows(client, widened)).to.deep.equal([['16']]);
       expect(notices.join()).to.match(/only the records in memory.* Older records of "events" .* cast/);
-      await rows(`set bitacora.records = 'complete'`);
-      expect(await describedRows(client, widened).catch(shownError)).to.match(/^0A000 Older records .* cast/);
     });
   });
 
