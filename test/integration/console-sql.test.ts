@@ -419,7 +419,6 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
         })) {
           await tab.fill(`Type of ${field}`, type);
         }
-        (await tab.one('dialog [type=checkbox]')).checked = true;
         await tab.click('Apply', 'dialog button');
         await tab.shows('zip: integer', '#choice-types');
         await tab.one('#rows');

@@ -194,7 +194,6 @@ const errorFacts = {
 };
 const typeRemedy = object({
   types: listOf(object({ table: string, field: string, type: string })),
-  isStrict: boolean,
   reason: string,
 });
 const sqlFault = { 'sqlState?': string, 'position?': integer, 'hint?': string, 'remedy?': typeRemedy };
@@ -221,7 +220,6 @@ const tableStatus = open({
   'fields?': { ...listOf(string), description: 'The fields that a view shows.' },
   'timeFields?': listOf(string),
   'types?': mapOf(string),
-  'strictColumns?': boolean,
 });
 const slowQuery = object({
   table: string,

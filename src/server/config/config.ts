@@ -246,7 +246,6 @@ export function sharedSettings(config: Config, tables: TableList = config.tables
     VALUE_FORMAT: each('valueFormat'),
     ...(schemas.length > 0 && { BITACORA_SCHEMA_PATH: schemas.join() }),
     ...(types.length > 0 && { BITACORA_TYPES: types.sort().join() }),
-    ...(tables.some((table) => table.strictColumns) && { BITACORA_STRICT_COLUMNS: common('strictColumns') }),
     ...(tables.some((table) => table.newestSchema) && { BITACORA_NEWEST_SCHEMA: common('newestSchema') }),
     ORDERED_INDEX: common('orderedIndex'),
     ...(tables.some(({ rows }) => rows === 'records') && { ROWS: each('rows') }),

@@ -90,7 +90,7 @@ describe(`bitacora sql, on ${kafkaName}`, function () {
 
   it('refuses the variable that asks for lax columns', async () => {
     const { code, stderr } = await runCli(kafka, ['sql', 'select 1'], '', { BITACORA_STRICT_COLUMNS: 'false' });
-    expect(stderr).to.include('BITACORA_STRICT_COLUMNS').and.include('Upgrade steps');
+    expect(stderr).to.include('BITACORA_STRICT_COLUMNS').and.include('CHANGELOG.md');
     expect(code).to.equal(1);
   });
 

@@ -109,8 +109,6 @@ export class World {
         BITACORA_TYPES: scenario.file ? 'rows:color=timestamptz,rows:n=integer' : 'color=time,n=integer',
       }),
       ...(scenario.defaults && { BITACORA_DEFAULTS: '0.5' }),
-      // A strict column of times has NULL for the other colors, which the model could not tell apart.
-      ...(scenario.defaults && scenario.types && { BITACORA_STRICT_COLUMNS: 'false' }),
       ...(scenario.newestSchema !== scenario.defaults && { BITACORA_NEWEST_SCHEMA: String(scenario.newestSchema) }),
       ...((this.keys.subject ?? this.values.subject) && { SCHEMA_REGISTRY_URL: stage.registry.url }),
       ...(scenario.values === 'glue' && glueVariables(stage.registry.url)),
