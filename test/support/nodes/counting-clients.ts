@@ -13,7 +13,7 @@ export const countedKeys = [...incremented, ...compared];
 interface Client {
   isOver: boolean;
   done?: Promise<unknown>;
-  /** How often each of its three loops has succeeded. */
+  /** How often each of its three loops was served. A condition that another client has made false counts too. */
   readonly successes: number[];
 }
 
@@ -101,7 +101,7 @@ export class CountingClients {
     if (response.ok) this.#confirmed.push(`${key}=${count + 1}`);
     else if (response.status === 504) this.#unknown += 1;
     else if (response.status !== 412 && response.status !== 503) throw new Error(text);
-    return response.ok;
+    return response.ok || response.status === 412;
   }
 }
 
