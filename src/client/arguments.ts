@@ -52,15 +52,24 @@ export function choiceOf<Name extends string, T>(name: string, choices: Readonly
   return choices[expect(isKnown, name, `one of ${Object.keys(choices).join(', ')}`, choice)];
 }
 
+/** Refuses an unknown option, so that a misspelled or misplaced condition cannot make a write unconditional. */
+export function checkWriteOptions(options: object, known: readonly string[]): void {
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown !== undefined) throw new TypeError(`This write has no option "${unknown}"; it takes ${known.join(', ')}`);
+}
+
 export function ttlOf(ttlMs: number | undefined): number | null {
   return ttlMs === undefined ? null : expect(Number.isSafeInteger(ttlMs), 'ttlMs', 'an integer', ttlMs);
 }
 
-/** Converts `onlyIf` to the protocol's form. */
-export function conditionOf(write: { readonly onlyIf?: OnlyIf }, isStrict: boolean): ConditionData | null {
+/**
+ * Converts `onlyIf` to the protocol's form. It refuses undefined, which `get` returns for a missing key, because a write
+ * without a condition would overwrite the writes of others.
+ */
+export function conditionOf(write: { readonly onlyIf?: OnlyIf }): ConditionData | null {
   const { onlyIf } = write;
-  if (isStrict && onlyIf === undefined && 'onlyIf' in write) {
-    throw new TypeError("With strictConditions, onlyIf must not be undefined: pass entry ?? 'absent', or leave it out");
+  if (onlyIf === undefined && 'onlyIf' in write) {
+    throw new TypeError("onlyIf must not be undefined: pass entry ?? 'absent', or leave it out");
   }
   if (onlyIf === undefined) return null;
   if (onlyIf === 'absent' || onlyIf === 'present') {

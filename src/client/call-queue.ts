@@ -29,7 +29,7 @@ export interface CallQueueOptions {
   readonly table?: string | null;
 }
 
-/** A response with the id of its topic. Nodes before 0.6.0 name none. */
+/** A response with the id of its topic. It is undefined if the response names none. */
 export type Identified<T> = T & { readonly topicId?: string | undefined };
 
 /**

@@ -1,6 +1,5 @@
 import {
   type Aggregates,
-  type CheckedBy,
   checkOptions,
   fieldNames,
   type Group,
@@ -11,7 +10,7 @@ import {
   whereJson,
 } from '../query/javascript.ts';
 import { getOrAdd } from '../runtime/maps.ts';
-import { defaultSets } from '../runtime/options/defaults.ts';
+import { checkFixed } from '../runtime/options/fixed-settings.ts';
 import { OwnWrites, type Reached, WriteCheck } from '../web/own-writes.ts';
 import { TopicSessions, withTopicId } from '../web/topic-ids.ts';
 import type { AnyRelated, Include, Including, Strict } from '../web/types.ts';
@@ -19,6 +18,7 @@ import {
   addressesOf,
   type Bytes,
   bytesOf,
+  checkWriteOptions,
   choiceOf,
   conditionOf,
   contentTypeOf,
@@ -34,7 +34,7 @@ import {
 } from './arguments.ts';
 import { CallQueue, type Identified } from './call-queue.ts';
 import { DatabaseError, errorOf } from './errors.ts';
-import { includeText, warnOfInclude } from './includes.ts';
+import { includeText, refuseInclude } from './includes.ts';
 import { SessionPositions } from './session.ts';
 import type {
   ConnectOptions,
@@ -86,6 +86,7 @@ export type { Change, MatchChange, WatchOptions } from './watches.ts';
  */
 type Declared<Related> = unknown extends Related ? AnyRelated : Related;
 
+const writeOptions = ['onlyIf', 'wait', 'ttlMs', 'contentType'];
 const defaultTimeoutMs = 15_000;
 /** A scan asks for this many entries per page. The node may return fewer. */
 const pageEntries = 1_000;
@@ -142,11 +143,10 @@ export class Client<Row = unknown, Related = unknown> {
   readonly #check = new WriteCheck();
   readonly #table: string | null;
   readonly #watches: Watches;
-  readonly #hasStrictConditions: boolean;
 
-  constructor({ nodes, timeoutMs = defaultTimeoutMs, table, token, tls, strictConditions, defaults }: ConnectOptions) {
-    const isStrictByDefault = defaults !== undefined && choiceOf('defaults', defaultSets, defaults).strictConditions;
-    this.#hasStrictConditions = flagOf('strictConditions', strictConditions ?? isStrictByDefault);
+  constructor(options: ConnectOptions) {
+    checkFixed(options);
+    const { nodes, timeoutMs = defaultTimeoutMs, table, token, tls } = options;
     this.#table = tableOf(table);
     const common = {
       nodes: addressesOf(nodes),
@@ -315,7 +315,7 @@ export class Client<Row = unknown, Related = unknown> {
 
   /** Groups the entries that match a filter, and iterates over the groups. They are fetched page by page. */
   async *groups<By extends string = never, Values extends Aggregates = Record<never, never>>(
-    options: GroupOptions<By, Values> & CheckedBy<By>,
+    options: GroupOptions<By, Values>,
   ): AsyncGenerator<Group<By, Values>, void> {
     checkOptions('groups', options, ['by', 'values', 'where', 'sort', 'limit', 'prefix', ...readOptions]);
     const request = {
@@ -402,6 +402,7 @@ export class Client<Row = unknown, Related = unknown> {
   }
 
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<Written> {
+    checkWriteOptions(options, writeOptions);
     const { wait = 'applied', ttlMs, contentType } = options;
     const write = {
       table: this.#table,
@@ -409,7 +410,7 @@ export class Client<Row = unknown, Related = unknown> {
       value: bytesOf('value', value),
       ttlMs: ttlOf(ttlMs),
       contentType: contentTypeOf(contentType),
-      onlyIf: conditionOf(options, this.#hasStrictConditions),
+      onlyIf: conditionOf(options),
       wait: choiceOf('wait', waits, wait),
     };
     const bytes = write.key.length + write.value.length;
@@ -432,8 +433,9 @@ export class Client<Row = unknown, Related = unknown> {
   }
 
   async #change(message: 'remove' | 'expire', key: Bytes, options: WriteOptions, more: object = {}): Promise<Written> {
+    checkWriteOptions(options, writeOptions);
     const { wait = 'applied' } = options;
-    const onlyIf = conditionOf(options, this.#hasStrictConditions);
+    const onlyIf = conditionOf(options);
     const bytes = bytesOf('key', key);
     const common = { table: this.#table, key: bytes, wait: choiceOf('wait', waits, wait), onlyIf };
     const parameters = () => ({ ...common, ...more });
@@ -447,11 +449,10 @@ export class Client<Row = unknown, Related = unknown> {
    * itself, and the client does not retry a single write that failed. With `atomic`, the node makes all writes or none,
    * and the call rejects if it makes none.
    */
-  async putMany(
-    writes: readonly Write[],
-    { wait = 'applied', atomic = false }: ManyWriteOptions = {},
-  ): Promise<PromiseSettledResult<Written>[]> {
-    const list = listOf('writes', writes).map((write) => dataOf(write, this.#hasStrictConditions));
+  async putMany(writes: readonly Write[], given: ManyWriteOptions = {}): Promise<PromiseSettledResult<Written>[]> {
+    checkWriteOptions(given, ['wait', 'atomic']);
+    const { wait = 'applied', atomic = false } = given;
+    const list = listOf('writes', writes).map(dataOf);
     const options = { wait: choiceOf('wait', waits, wait), atomic: flagOf('atomic', atomic) };
     const parameters = { table: this.#table, writes: list, ...options };
     const keys = list.map(({ key }) => key);
@@ -522,7 +523,7 @@ function reachedBy({ positions, tables = [] }: QueryFactsData & Partial<QueryPag
 }
 
 function levelOf(method: string, options: ReadOptions): ConsistencySymbol {
-  warnOfInclude(method, options);
+  refuseInclude(method, options);
   const { consistency = 'session' } = options;
   return choiceOf('consistency', consistencies, consistency);
 }
@@ -536,19 +537,19 @@ function boundOf({ maxStaleMs, consistency }: ReadOptions): number | null {
   return consistency === 'linearizable' ? null : maxStaleMs;
 }
 
-/** Returns the level to send. A bounded read is sent as linearizable, because an older node ignores the bound. */
+/** Returns the level to send. A bounded read is a linearizable one that may skip its question to Kafka. */
 function sentLevel(level: ConsistencySymbol, maxStaleMs: number | null): ConsistencySymbol {
   return maxStaleMs === null ? level : 'LINEARIZABLE';
 }
 
-function dataOf(write: Write, isStrict: boolean): WriteData {
+function dataOf(write: Write): WriteData {
   const { key, value, ttlMs, contentType } = write;
   return {
     key: bytesOf('key', key),
     value: value === null ? null : bytesOf('value', value),
     ttlMs: ttlOf(ttlMs),
     contentType: contentTypeOf(contentType),
-    onlyIf: conditionOf(write, isStrict),
+    onlyIf: conditionOf(write),
   };
 }
 

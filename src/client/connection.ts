@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
-import type { Type, types } from 'avsc';
+import type { Type } from 'avsc';
 import { MalformedError, Walk } from '../formats/avro/bounds.ts';
 import { CheckedType } from '../formats/avro/checked-type.ts';
 import { systemClock } from '../runtime/clock.ts';
@@ -28,7 +28,6 @@ const pingTypes: MessageCodec = {
   requestType: nothing,
   responses: new CheckedType(nothing),
   errors: new CheckedType<unknown>(typeOf(['string'])),
-  takesTable: true,
 };
 /** The size limit of a response. No node sends one that is this large. */
 const responseBytesMax = 128 * 1024 * 1024;
@@ -49,11 +48,6 @@ interface MessageCodec {
   readonly requestType: Type;
   readonly responses: CheckedType<unknown>;
   readonly errors: CheckedType<unknown>;
-  /**
-   * Whether this Avro message (an RPC method) has the parameter `table` in the protocol that the node declares. An
-   * older node serves only one table, and would silently ignore that parameter.
-   */
-  readonly takesTable: boolean;
 }
 
 export type TlsOptions = Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'servername' | 'rejectUnauthorized'>;
@@ -217,13 +211,11 @@ export class NodeConnection {
   #put(call: Call): void {
     try {
       const codec = this.#typesOf(call.options.message);
-      const { requestType, takesTable } = codec;
       call.topicId = call.options.cursorTopicId ?? call.options.topicId?.();
       const prefix = prefixOf(codec, call.topicId);
       const parameters = call.options.parameters();
-      if (!takesTable && (parameters as { table: string | null }).table !== null) throw oneTableOnly();
       const serial = this.#pending.nextSerial();
-      this.#outbox.put(serial, prefix, requestType, parameters);
+      this.#outbox.put(serial, prefix, codec.requestType, parameters);
       this.#pending.add(serial, call);
       call.sent = { node: this, serial };
       this.#pendingBytes += call.options.bytes;
@@ -347,9 +339,6 @@ export class NodeConnection {
         // Decode errors with the node's own schema, which may have error types that this client does not know.
         // `errorOf` can convert those too.
         errors: new CheckedType(theirs.errorType),
-        takesTable:
-          'fields' in theirs.requestType &&
-          (theirs.requestType as types.RecordType).fields.some(({ name }) => name === 'table'),
       };
       this.#types.set(message, types);
       return types;
@@ -415,10 +404,6 @@ function prefixOf(codec: MessageCodec, topicId: string | undefined): Buffer {
     codec.named = { topicId, prefix: Buffer.concat([metadataWith(topicId), codec.prefix.subarray(1)]) };
   }
   return codec.named.prefix;
-}
-
-function oneTableOnly(): DatabaseError {
-  return new DatabaseError('message_unknown', 'The node is of an older version, which serves only one table.', 404);
 }
 
 /**

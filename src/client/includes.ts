@@ -1,4 +1,4 @@
-import { isPlainObject, type Where, warnOfOption, whereJson } from '../query/javascript.ts';
+import { isPlainObject, refuseOption, type Where, whereJson } from '../query/javascript.ts';
 
 const example = "such as ['customer', 'lines'] or { lines: { limit: 5 } }";
 /** Limits the nesting of includes, only to stop endless recursion on a circular object. A node allows fewer levels. */
@@ -17,12 +17,9 @@ export function includeText(include: unknown): string {
   return isNames(include) ? include.join(',') || '{}' : includeJson(include, 'include', 1);
 }
 
-/**
- * Warns that `method` ignores the option `include`, if the caller has passed it. The caller would otherwise not learn
- * why related rows are missing.
- */
-export function warnOfInclude(method: string, options: unknown): void {
-  warnOfOption(method, options, 'include', 'it returns bytes. Use query, or get of the web client');
+/** Throws a `TypeError` if the caller has passed the option `include`. */
+export function refuseInclude(method: string, options: unknown): void {
+  refuseOption(method, options, 'include', 'it returns bytes. Use query, or get of the web client');
 }
 
 function includeJson(include: unknown, path: string, level: number): string {

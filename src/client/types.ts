@@ -1,6 +1,5 @@
 // The options and results of the client's methods. client.ts exports all of them, so each is part of the package's API.
 import type { Aggregates, GroupBy, Where } from '../query/javascript.ts';
-import type { DefaultsName } from '../runtime/options/defaults.ts';
 import type { Bytes, OnlyIf } from './arguments.ts';
 import type { TlsOptions } from './connection.ts';
 
@@ -18,10 +17,10 @@ export interface ConnectOptions {
   readonly token?: string;
   /** Turns on TLS. Pass `true`, or options of Node's `tls.connect`, such as `ca`, `cert` and `key`. */
   readonly tls?: TlsOptions | boolean;
-  /** Refuses `onlyIf: undefined`, so that a `get` that has found nothing cannot make a write unconditional. */
-  readonly strictConditions?: boolean;
-  /** Chooses the safer defaults of this release. Set it in every new program. See docs/UPGRADING.md. */
-  readonly defaults?: DefaultsName;
+  /** The client always refuses `onlyIf: undefined`. */
+  readonly strictConditions?: true;
+  /** There is one set of defaults, so this option changes nothing. */
+  readonly defaults?: '0.5';
 }
 
 /** The metadata of a stored value. `partition` and `offset` locate its record in Kafka, and identify its version. */

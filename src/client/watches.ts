@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Where, warnOfOptions, whereJson } from '../query/javascript.ts';
+import { checkOptions, type Where, whereJson } from '../query/javascript.ts';
 import { Backoff } from '../runtime/clock.ts';
 import { withTopicId } from '../web/topic-ids.ts';
 import { type Bytes, bytesOf, flagOf, optionalBytesOf, withTopic } from './arguments.ts';
@@ -79,7 +79,7 @@ export class Watches {
   }
 
   start(options: WatchOptions): AsyncGenerator<MatchChange, void> {
-    warnOfOptions('watch', options, ['prefix', 'key', 'where', 'initial']);
+    checkOptions('watch', options, ['prefix', 'key', 'where', 'initial']);
     const watch = new AbortController();
     const changes = this.#changes(options, watch);
     const end = changes.return.bind(changes);
@@ -120,8 +120,6 @@ export class Watches {
     signal: AbortSignal,
   ): AsyncGenerator<MatchChange, void> {
     const bytes = request.prefix.length + (request.key?.length ?? 0) + (request.where?.length ?? 0);
-    // A watch with a filter uses a separate Avro message, so that older nodes refuse it. They would silently ignore a
-    // filter passed to `watch`.
     const message = request.where === undefined ? 'watch' : 'watchMatches';
     const backoff = new Backoff(retryFirstMs, retryCapMs);
     let position: string | null = null;

@@ -11,7 +11,7 @@ import {
 import { systemClock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { type Logger, loggerTo } from '../runtime/logger.ts';
-import { type Defaults, type DefaultsName, defaultsType } from '../runtime/options/defaults.ts';
+import { checkFixed } from '../runtime/options/fixed-settings.ts';
 
 /** A logger that gets one line for each event, such as `console`. */
 export interface LogLines {
@@ -22,22 +22,8 @@ export interface LogLines {
 }
 
 export interface DefaultsOption {
-  /**
-   * Gives `exactNumbers` and `keepPast` the safer defaults of this release. Set it in every new program. Everything
-   * that uses a `Kafka` inherits this option from it. See docs/UPGRADING.md.
-   */
-  readonly defaults?: DefaultsName | undefined;
-}
-
-/** Returns the defaults that the options name, or else those of their `kafka`. */
-export function defaultsIn({
-  defaults: name,
-  kafka,
-}: DefaultsOption & { readonly kafka?: Kafka }): Defaults | undefined {
-  if (name === undefined) return kafka?.defaults;
-  const defaults = defaultsType.parse(String(name));
-  if (defaults === undefined) throw new TypeError(`defaults is ${JSON.stringify(name)}: use ${defaultsType.label}`);
-  return defaults;
+  /** There is one set of defaults, so this option changes nothing. */
+  readonly defaults?: '0.5' | undefined;
 }
 
 export interface KafkaOptions extends DefaultsOption {
@@ -69,8 +55,6 @@ export class Kafka {
   readonly connection: KafkaConnection;
   /** Not part of the public interface. */
   readonly client: KafkaClient;
-  /** Not part of the public interface. */
-  readonly defaults: Defaults | undefined;
   readonly logger: Logger;
   readonly writeTimeoutMs: number;
 
@@ -94,7 +78,7 @@ export class Kafka {
       throw new TypeError(`unpackedBytesMax must be a whole number from ${min} to ${max}`);
     }
     if (sasl !== undefined) checkLogin(sasl);
-    this.defaults = defaultsIn(options);
+    checkFixed(options);
     this.logger = loggerTo(options.logger);
     this.writeTimeoutMs = writeTimeoutMs;
     this.connection = {

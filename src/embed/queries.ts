@@ -6,9 +6,8 @@ import {
   fieldNames,
   type GroupBy,
   groupJson,
+  refuseOption,
   type Where,
-  warnOfOption,
-  warnOfOptions,
   whereJson,
 } from '../query/javascript.ts';
 import type { QueryTexts } from '../query/query.ts';
@@ -85,13 +84,13 @@ export function countTexts(options: CountOptions): QueryTexts {
   });
 }
 
-/**
- * Validates the options of a table's method `changes`, and converts them for `parseQuery`. An invalid value throws
- * `parameter_invalid`. An unknown option only causes a warning.
- */
+/** Validates the options of `changes`, and converts them for `parseQuery`. Throws `parameter_invalid`. */
 export function changesTexts(options: ChangesOptions): QueryTexts {
-  warnOfOptions('changes', options, ['where', 'prefix', 'initial']);
-  return checked(() => filterTexts(options));
+  refuseIncludes(options);
+  return checked(() => {
+    checkOptions('changes', options, ['where', 'prefix', 'initial']);
+    return filterTexts(options);
+  });
 }
 
 /** Validates the option `indexes`, and returns each index as a list of fields. Throws `parameter_invalid`. */
@@ -135,20 +134,14 @@ export function refuseIncludes(options: object): void {
   throw new BitacoraError('parameter_invalid', `Leave out include: ${standsAlone}.`);
 }
 
-/**
- * Warns that `method` does not support the option `include` and ignores it. It does not throw, because its callers have
- * always accepted unknown options.
- */
-export function warnOfInclude(method: string, options: unknown): void {
-  warnOfOption(method, options, 'include', standsAlone);
-}
-
-/** Warns that the library ignores the options `relations`, `keep` and `keepFields`, which only nodes support. */
-export function warnOfNodeSettings(options: { readonly topic: string; readonly keep?: unknown }): void {
+/** Throws `parameter_invalid` for the options `relations`, `keep` and `keepFields`, which only nodes support. */
+export function refuseNodeSettings(options: { readonly topic: string; readonly keep?: unknown }): void {
   const keepsWhole = 'a table of the library keeps each record whole. To keep only rows, use a node';
-  warnOfOption('openTable', options, 'relations', standsAlone);
-  if (options.keep !== 'all') warnOfOption('openTable', options, 'keep', keepsWhole);
-  warnOfOption('openTable', options, 'keepFields', keepsWhole);
+  checked(() => {
+    refuseOption('openTable', options, 'relations', standsAlone);
+    if (options.keep !== 'all') refuseOption('openTable', options, 'keep', keepsWhole);
+    refuseOption('openTable', options, 'keepFields', keepsWhole);
+  });
 }
 
 function sortedTexts(options: FindOptions): QueryTexts & { readonly limit: number } {

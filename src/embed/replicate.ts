@@ -7,7 +7,8 @@ import type { Log, RecordSlices } from '../kafka/log.ts';
 import { pause, systemClock } from '../runtime/clock.ts';
 import { BitacoraError, FatalError, outcomeUnknown, rootMessage } from '../runtime/errors.ts';
 import { move } from '../runtime/files.ts';
-import { type DefaultsOption, defaultsIn, Kafka, type KafkaOptions, noAnswer, whileOpen } from './kafka.ts';
+import { checkFixed } from '../runtime/options/fixed-settings.ts';
+import { type DefaultsOption, Kafka, type KafkaOptions, noAnswer, whileOpen } from './kafka.ts';
 import { Openable, whenOpen } from './openable.ts';
 import { asBuffer, type Format, formatOf, json } from './value-formats.ts';
 
@@ -91,11 +92,12 @@ export class Replicated<M extends Machine> extends Openable {
 
   constructor(options: ReplicateOptions<M>) {
     super();
+    checkFixed(options);
     this.#options = options;
     this.#kafka = 'kafka' in options ? options.kafka : new Kafka(options);
     this.#machine = options.machine();
     const { client, logger } = this.#kafka;
-    const place = { topic: options.topic, part: 'value', logger, defaults: defaultsIn(options) } as const;
+    const place = { topic: options.topic, part: 'value', logger } as const;
     this.#command = formatOf(options.command ?? json<CommandOf<M>>(), place);
     this.#log = client.topic(options.topic);
     let succeed = (): void => {};

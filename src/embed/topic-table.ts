@@ -3,11 +3,12 @@ import { type TypeList, withTypes } from '../formats/documents/types/types.ts';
 import { plain } from '../formats/format.ts';
 import { keepPastType } from '../kafka/follow/kept-past.ts';
 import type { Log, RecordSlices } from '../kafka/log.ts';
-import { type Aggregates, type CheckedBy, type Group, parseGroup, type Where } from '../query/javascript.ts';
+import { type Aggregates, type Group, parseGroup, type Where } from '../query/javascript.ts';
 import { parseQuery, type Query, queryLimitMax } from '../query/query.ts';
 import { Backoff, pause, systemClock } from '../runtime/clock.ts';
 import { BitacoraError, type FatalError } from '../runtime/errors.ts';
 import { Metrics } from '../runtime/metrics.ts';
+import { checkFixed } from '../runtime/options/fixed-settings.ts';
 import type { StoredValue } from '../store/store.ts';
 import { otherTopic, TableApi, type Write } from '../table/api/table-api.ts';
 import { openTable as makeTable } from '../table/open-table.ts';
@@ -15,7 +16,7 @@ import { contentTypeOf } from '../table/protocol/records.ts';
 import type { ChangePage, QueryResult, Table, WatchPosition, Written as WrittenRecord } from '../table/table.ts';
 import { ttlMsMax } from '../table/write/write-checks.ts';
 import { DecodedValues, type Entry } from './decoded-values.ts';
-import { type DefaultsOption, defaultsIn, Kafka, type KafkaOptions, noAnswer, whileOpen } from './kafka.ts';
+import { type DefaultsOption, Kafka, type KafkaOptions, noAnswer, whileOpen } from './kafka.ts';
 import {
   type LiveCountOptions,
   type LiveEntries,
@@ -41,8 +42,8 @@ import {
   groupTexts,
   type Indexes,
   indexListOf,
-  warnOfInclude,
-  warnOfNodeSettings,
+  refuseIncludes,
+  refuseNodeSettings,
 } from './queries.ts';
 import {
   asBuffer,
@@ -84,7 +85,8 @@ interface TableOptions<V, K> extends DefaultsOption {
   readonly createWithPartitions?: number;
   /**
    * How long Kafka should keep old values for an undo, in milliseconds or as a time such as `'7d'`. A topic that this
-   * call creates gets it as `min.compaction.lag.ms`. If an existing topic keeps less, the logger gets a warning.
+   * call creates gets it as `min.compaction.lag.ms`, and one day by default. If an existing topic keeps less than this
+   * option says, the logger gets a warning.
    */
   readonly keepPast?: number | string;
   /** Open the topic although Kafka deletes its old records. A value vanishes when Kafka deletes its record. */
@@ -164,6 +166,16 @@ const local = { level: 'local' } as const;
 const anyKey = Buffer.from('any');
 
 /**
+ * Refuses the options that a write does not know. The clients take conditions, and ignoring one here could overwrite a
+ * value. An undefined `onlyIf` counts too, because `get` returns undefined for a missing key.
+ */
+function refuseOptions(method: string, options: object, advice: string): void {
+  const name = Object.entries(options).find(([each, value]) => value !== undefined || each === 'onlyIf')?.[0];
+  if (name === undefined) return;
+  throw new BitacoraError('parameter_unknown', `A table's ${method} has no option "${name}"; ${advice}.`);
+}
+
+/**
  * Reads a topic into memory. Resolves when the table has everything that the topic held. Rejects with a
  * `BitacoraError`.
  */
@@ -194,11 +206,11 @@ export class TopicTable<V, K = string> extends Openable {
     super();
     const { topic, createWithPartitions, snapshotPath } = options;
     this.#options = options;
-    warnOfNodeSettings(options);
+    refuseNodeSettings(options);
     const indexes = indexListOf(options.indexes ?? []);
     const { keepPast } = options;
     const keepPastMs = keepPast === undefined ? undefined : keepPastMsOf(keepPast ?? 0);
-    const defaults = defaultsIn(options);
+    checkFixed(options);
     const types = checkedTypes(options.types ?? {});
     const columns = columnListOf(options.columns ?? []);
     this.#kafka = 'kafka' in options ? options.kafka : new Kafka(options);
@@ -208,13 +220,11 @@ export class TopicTable<V, K = string> extends Openable {
       topic,
       part: 'value',
       logger,
-      defaults,
     });
     this.#key = formatOf(options.key ?? (string as Format<unknown> as Format<K>), {
       topic,
       part: 'key',
       logger,
-      defaults,
     });
     this.#byValue = keysByValue(this.#key);
     this.#decoded = new DecodedValues((this.#key as Format<unknown>) === string);
@@ -297,8 +307,8 @@ export class TopicTable<V, K = string> extends Openable {
    * because somebody recreated it.
    */
   get(key: K): Entry<V> | undefined;
-  get(key: K, options?: unknown): Entry<V> | undefined {
-    if (options !== undefined) warnOfInclude('get', options);
+  get(key: K, options?: object): Entry<V> | undefined {
+    if (options !== undefined) refuseIncludes(options);
     const name = this.#decoded.areKeysText ? (key as string) : this.#bytesOf(key)?.toString('latin1');
     const known = name === undefined ? undefined : this.#decoded.get(name);
     if (known !== undefined || name === undefined) return known;
@@ -316,7 +326,7 @@ export class TopicTable<V, K = string> extends Openable {
    * loop may be included.
    */
   async *entries(options: Pick<ChangesOptions, 'prefix'> = {}): AsyncGenerator<[K, Entry<V>], void> {
-    warnOfInclude('entries', options);
+    refuseIncludes(options);
     const { prefix = noBytes } = options;
     const range = { prefix: Buffer.from(prefix as string), limit: pageEntries };
     let after: Buffer | undefined;
@@ -369,7 +379,7 @@ export class TopicTable<V, K = string> extends Openable {
    * between two pages.
    */
   async *groups<By extends string = never, Values extends Aggregates = Record<never, never>>(
-    options: GroupOptions<By, Values> & CheckedBy<By>,
+    options: GroupOptions<By, Values>,
   ): AsyncGenerator<Group<By, Values>, void> {
     const texts = groupTexts(options);
     const query = parseQuery({ ...texts, limit: undefined });
@@ -390,11 +400,6 @@ export class TopicTable<V, K = string> extends Openable {
    * `signal`, or when the table is closed.
    */
   live(options: LiveCountOptions): AsyncGenerator<{ readonly count: number }, void>;
-  live<By extends string = never, Values extends Aggregates = Record<never, never>>(
-    options: LiveGroupOptions<By, Values> & CheckedBy<By>,
-  ): AsyncGenerator<LiveGroups<By, Values>, void>;
-  // Options that are declared as `LiveGroupOptions` need this overload. The compiler would prefer the last to the one
-  // above.
   live<By extends string = never, Values extends Aggregates = Record<never, never>>(
     options: LiveGroupOptions<By, Values>,
   ): AsyncGenerator<LiveGroups<By, Values>, void>;
@@ -464,19 +469,16 @@ export class TopicTable<V, K = string> extends Openable {
    * `write_outcome_unknown`, Kafka may or may not have it.
    */
   async put(key: K, value: V, { ttlMs, ...others }: { readonly ttlMs?: number } = {}): Promise<Written> {
-    // Refuse unknown options. The HTTP client's `put` takes conditions, and silently ignoring one here could overwrite
-    // a value.
-    const unknown = Object.entries(others).find(([, option]) => option !== undefined)?.[0];
-    if (unknown !== undefined) {
-      throw new BitacoraError('parameter_unknown', `A table's put has no option "${unknown}"; it takes only ttlMs.`);
-    }
+    refuseOptions('put', others, 'it takes only ttlMs');
     if (ttlMs !== undefined && !Number.isFinite(ttlMs)) {
       throw new BitacoraError('parameter_invalid', 'ttlMs must be a finite number of milliseconds.');
     }
     return this.#write(key, await givenValue(this.#value, value), ttlMs);
   }
 
-  delete(key: K): Promise<Written> {
+  delete(key: K): Promise<Written>;
+  async delete(key: K, options: object = {}): Promise<Written> {
+    refuseOptions('delete', options, 'it takes none');
     return this.#write(key, null, undefined);
   }
 

@@ -16,9 +16,10 @@ import { faultOf, type RegistryConnection, SchemaRegistry } from '../formats/reg
 import { systemClock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
+import { checkFixed } from '../runtime/options/fixed-settings.ts';
 import type { Write } from '../table/api/table-api.ts';
 import { decodedJson } from './decoded-json.ts';
-import { checkNumberOptions, type JsonText, jsonOf, jsonTextOf, type NumberOptions } from './json-numbers.ts';
+import { type NumberOptions, parse, stringify } from './json-numbers.ts';
 
 /** How values, or keys, of the type `T` are written as bytes. */
 export interface Format<T> {
@@ -46,15 +47,15 @@ export function keysByValue<T>(format: Format<T>): KeysByValue<T> | undefined {
   return byValue.get(format)?.() as KeysByValue<T> | undefined;
 }
 
-const encodedByTable = new WeakMap<object, JsonText['stringify']>();
+const encodedByTable = new WeakSet<object>();
 
 /**
  * Encodes a value for a write. With a schema registry, it returns JSON for the table to encode, because the table
  * chooses the record's type and headers from its existing values.
  */
 export async function givenValue<T>(format: Format<T>, value: T): Promise<Write['value']> {
-  const text = encodedByTable.get(format)?.(value);
-  return text === undefined ? asBuffer(await format.encode(value)) : { text: Buffer.from(text), form: 'json' };
+  if (encodedByTable.has(format)) return { text: Buffer.from(stringify(value)), form: 'json' };
+  return asBuffer(await format.encode(value));
 }
 
 const queried = new WeakMap<object, StoredFormat>();
@@ -111,17 +112,10 @@ export interface FormatPlace {
   readonly topic: string;
   readonly part: 'key' | 'value';
   readonly logger: Logger;
-  /** The defaults for the format's options. */
-  readonly defaults?: NumberOptions | undefined;
 }
 
-/** `json()` and `avro()` are formats by themselves, so they are made anew for a place that has other defaults. */
-const withDefaults = new WeakMap<object, (defaults: NumberOptions) => Format<unknown>>();
-
 export function formatOf<T>(format: Format<T> | FormatOf<T>, place: FormatPlace): Format<T> {
-  if (typeof format === 'function') return format(place);
-  const remade = place.defaults && withDefaults.get(format)?.(place.defaults);
-  return (remade as Format<T> | undefined) ?? format;
+  return typeof format === 'function' ? format(place) : format;
 }
 
 /** Any bytes, as they are. */
@@ -155,8 +149,8 @@ export const string: Format<string> = {
 queried.set(bytes, plain.value).set(string, plain.value);
 
 /** Returns the JSON format. It does not check that a value is a `T`. */
-export function json<T>(options?: NumberOptions): Format<T> {
-  const { parse, stringify } = jsonTextOf(options);
+export function json<T>(options: NumberOptions = {}): Format<T> {
+  checkFixed(options);
   const encode = (value: T): Buffer => Buffer.from(stringify(value));
   const format: Format<T> = { encode, decode: (buffer) => parse(string.decode(buffer)) as T };
   byValue.set(format, () => ({
@@ -164,7 +158,6 @@ export function json<T>(options?: NumberOptions): Format<T> {
     textOf: encode,
   }));
   queried.set(format, plain.value);
-  if (options?.exactNumbers === undefined) withDefaults.set(format, json);
   return format;
 }
 
@@ -174,13 +167,6 @@ export function json<T>(options?: NumberOptions): Format<T> {
  */
 export function avro<T>(schema: object | string): Format<T> {
   const codec = avroCodec(typeof schema === 'string' ? schema : JSON.stringify(schema), []);
-  const format = avroWith<T>(codec, jsonOf);
-  // A stream may pass on the exact numbers that another of its formats has read.
-  withDefaults.set(format, (defaults) => avroWith(codec, jsonTextOf(defaults).stringify));
-  return format;
-}
-
-function avroWith<T>(codec: ReturnType<typeof avroCodec>, stringify: JsonText['stringify']): Format<T> {
   const format: Format<T> = {
     encode: (value) => codec.write(stringify(value)),
     decode: (buffer) => JSON.parse(codec.read(buffer)) as T,
@@ -202,9 +188,8 @@ export type RegistryOptions = RegistryConnection & NumberOptions;
 export function registry<T>(connection: RegistryOptions): FormatOf<T> {
   const fault = faultOf(connection, (setting) => `\`${setting}\``);
   if (fault !== undefined) throw new TypeError(`registry(): ${fault}`);
-  checkNumberOptions(connection);
-  return ({ topic, part, logger, defaults }) => {
-    const { parse, stringify } = jsonTextOf(connection, defaults);
+  checkFixed(connection);
+  return ({ topic, part, logger }) => {
     const schemas = new SchemaRegistry(connection, { clock: systemClock, logger });
     const table = tableFormat({ topic, key: 'auto', value: 'auto', [part]: 'registry', registry: schemas });
     const format = table[part];
@@ -222,8 +207,8 @@ export function registry<T>(connection: RegistryOptions): FormatOf<T> {
         return members[part] as T;
       },
     };
-    encodedByTable.set(typed, stringify);
-    byValue.set(typed, () => ({ format: table, textOf: (key) => keyText(key, defaults && stringify) }));
+    encodedByTable.add(typed);
+    byValue.set(typed, () => ({ format: table, textOf: keyText }));
     queried.set(typed, format);
     return typed;
   };
@@ -239,22 +224,19 @@ export function formatNamed<T>(
   options: { readonly schemaPath?: string } & NumberOptions = {},
 ): FormatOf<T> {
   const { schemaPath } = options;
-  checkNumberOptions(options);
+  checkFixed(options);
   if (isFileFormatName(name) ? typeof schemaPath !== 'string' : !isEncodingName(name)) {
     const names = `${encodingNames.join(', ')}, or avro/NAME or protobuf/NAME with { schemaPath }`;
     throw new TypeError(`formatNamed(): the name must be one of ${names}`);
   }
   const schemaFiles = isFileFormatName(name) ? new SchemaFiles(schemaPath!) : undefined;
   if (isFileFormatName(name)) fileTypeOf(name, schemaFiles);
-  return ({ topic, part, defaults }) => {
-    const { parse, stringify } = jsonTextOf(options, defaults);
+  return ({ topic, part }) => {
     const table = tableFormat({ topic, key: 'auto', value: 'auto', [part]: name, registry: undefined, schemaFiles });
     const format = table[part];
     const typed: Format<T> = {
       encode: (value) =>
-        part === 'key'
-          ? format.bytesOf(keyText(value, defaults && stringify), 'text')
-          : format.bytesOf(Buffer.from(stringify(value)), 'json'),
+        part === 'key' ? format.bytesOf(keyText(value), 'text') : format.bytesOf(Buffer.from(stringify(value)), 'json'),
       decode: (buffer) => {
         const members = parse(`{${format.members(buffer.toString('latin1'))}}`) as Members;
         if ('keyEncoding' in members) throw new Error(`it is not a key of the format ${name}`);
@@ -262,17 +244,14 @@ export function formatNamed<T>(
         return members[part] as T;
       },
     };
-    byValue.set(typed, () => ({ format: table, textOf: (key) => keyText(key, defaults && stringify) }));
+    byValue.set(typed, () => ({ format: table, textOf: keyText }));
     queried.set(typed, format);
     return typed;
   };
 }
 
-/**
- * Converts a key to the text that an HTTP client would send: a string as it is, and anything else as JSON. Without
- * `defaults`, a `JsonNumber` stays a string, because rows may be stored under that key.
- */
-function keyText(key: unknown, stringify: JsonText['stringify'] = jsonOf): Buffer {
+/** Converts a key to the text that an HTTP client would send: a string as it is, and anything else as JSON. */
+function keyText(key: unknown): Buffer {
   return asBuffer(string.encode(typeof key === 'string' ? key : stringify(key)) as Buffer);
 }
 

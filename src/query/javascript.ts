@@ -72,26 +72,10 @@ export interface Every<Field extends string = string> {
   readonly zone?: string | undefined;
 }
 
-/**
- * The items of `by`, which are names and ranges. They have the type `any`, because programs written for release 0.2.0
- * read each item as a string, and later programs also put an `Every` here. No other type allows both.
- * `_By` only carries the names of the fields to `CheckedBy`.
- */
-// biome-ignore lint/suspicious/noExplicitAny: the comment above gives the reason.
-export interface ByItems<_By extends string, Item = any> extends ReadonlyArray<Item> {}
-
-/**
- * Checks the items of `by` in a method's argument, and infers `By` from them. If the argument is declared as
- * `GroupOptions`, the compiler matches the first member of the union, and so does not infer `any`.
- */
-export interface CheckedBy<By extends string> {
-  readonly by?: ByItems<By, never> | readonly (By | Every<By>)[];
-}
-
 /** The `group` of docs/QUERIES.md. */
 export interface GroupBy<By extends string = string, Values extends Aggregates = Aggregates> {
   /** Rows with equal values in these fields form a group. By default, all rows form one. */
-  readonly by?: ByItems<By>;
+  readonly by?: readonly (By | Every<By>)[];
   /** The values to compute, each under the name that it gets in a group, such as `{ worth: { $sum: 'price' } }`. */
   readonly values?: Values;
 }
@@ -170,24 +154,10 @@ export function checkOptions(method: string, options: object, known: readonly st
   );
 }
 
-const warned = new Set<string>();
-
-/**
- * Warns once of each unknown option. Methods that have always accepted any option use this in place of `checkOptions`,
- * so that programs keep working.
- */
-export function warnOfOptions(method: string, options: object, known: readonly string[]): void {
-  const advice = `it takes ${known.join(', ')}. Conditions belong in where`;
-  for (const name of Object.keys(options)) if (!known.includes(name)) warnOfOption(method, options, name, advice);
-}
-
-/** Warns once that the method ignores the option `name`, if that option has a value. */
-export function warnOfOption(method: string, options: unknown, name: string, advice: string): void {
+/** Throws a `TypeError` if the options have a value for `name`, which the method cannot honour. */
+export function refuseOption(method: string, options: unknown, name: string, advice: string): void {
   if ((options as Record<string, unknown> | null | undefined)?.[name] === undefined) return;
-  const text = `${method} has no option ${JSON.stringify(name)}, and ignores it; ${advice}`;
-  if (warned.has(text)) return;
-  warned.add(text);
-  process.emitWarning(text, { code: 'BITACORA_UNKNOWN_OPTION' });
+  throw new TypeError(`${method} has no option ${JSON.stringify(name)}; ${advice}`);
 }
 
 /** Works like `JSON.parse`, but returns a number as a string if a double would lose any of its digits. */

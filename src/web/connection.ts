@@ -47,20 +47,14 @@ const retryAfterMsMax = 2 ** 30;
  */
 export class Connection {
   readonly logins: LoginTokens;
-  /**
-   * Whether the node has another origin than the page. The browser then sends only the headers that the node allows,
-   * and nodes before 0.6.0 do not allow the header with the topic id.
-   */
-  readonly isCrossOrigin: boolean;
   readonly #url: string;
-  /** Whether the last response had `Cache-Control: no-store`. Older nodes do not send that header with rows. */
+  /** Whether the last response had `Cache-Control: no-store`, which a node sends only to pages of other origins. */
   #isCachingForbidden: boolean | undefined;
 
   constructor(options: ConnectOptions) {
     const { url } = options;
-    const { location } = globalThis as { location?: { href: string; origin: string } };
-    const { href, origin } = new URL(url, location?.href);
-    this.isCrossOrigin = (location?.origin ?? origin) !== origin;
+    const { location } = globalThis as { location?: { href: string } };
+    const { href } = new URL(url, location?.href);
     if (!url || !/^https?:\/\/[^@?#]+$/.test(href)) throw new TypeError('url must be like http://localhost:8082.');
     this.#url = href.replace(/\/$/, '');
     this.logins = new LoginTokens(options);
@@ -158,10 +152,8 @@ async function errorOf(response: Response): Promise<DatabaseError> {
   const retryAfterMs = problem?.code && status === 503 ? undefined : pauseOf(headers.get('Retry-After'));
   if (problem?.code) {
     // Remove the name of a live query from the text. The client numbers these queries itself, so their names mean
-    // nothing to its user. The pattern serves nodes up to 0.4.0, which send no `query`.
-    const detail = problem.query
-      ? problem.reason!
-      : problem.detail?.replace(/^In the query "\d+": |(the query) "\d+"/, '$1');
+    // nothing to its user.
+    const detail = problem.query ? problem.reason! : problem.detail;
     const hasPositions = problem.code === 'position_unknown' || problem.code === 'key_not_found';
     return new DatabaseError({ ...problem, detail, retryAfterMs }, hasPositions ? response : undefined);
   }

@@ -1,14 +1,12 @@
 import type { Fetch, FetchOptions } from './connection.ts';
 
 const normalClosure = 1000;
-/** A node before 0.4.0 closes a socket with this code at its second message. */
-const policyViolation = 1008;
 const messageTooBig = 1009;
 
 /** The response of a WebSocket whose queries the node has accepted. */
 export interface SocketResponse extends Response {
   /**
-   * Sends a later message. Calls `reopen` if the node closes the socket because it cannot take the message. An HTTP
+   * Sends a later message. Calls `reopen` if the node closes the socket because the message is too long. An HTTP
    * stream lacks this member.
    */
   send?: ((message: string, reopen: () => void) => void) | undefined;
@@ -86,8 +84,7 @@ function fetchBySocket(
         };
         const response: SocketResponse = new Response(new ReadableStream({ start, cancel: () => end() }));
         response.send = (message, reopen) => {
-          socket.onclose = ({ code }) =>
-            code === policyViolation || code === messageTooBig ? reopen() : end(code === normalClosure);
+          socket.onclose = ({ code }) => (code === messageTooBig ? reopen() : end(code === normalClosure));
           socket.send(message);
         };
         resolve(response);

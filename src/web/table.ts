@@ -194,10 +194,10 @@ export class Table<T, R = AnyRelated> {
     const { connection, ownWrites, timeoutMs } = this.#parts;
     let { signal, consistency: wanted } = options;
     const onLogin = this.#oneUser();
-    const request = (omitsId: boolean): Attempt => {
+    const request = (): Attempt => {
       const { current, topicId } = this.#sessions;
       const positions = [...current.values()].join();
-      const session = { 'Bitacora-Position': positions, ...(topicId && !omitsId && { [topicIdHeader]: topicId }) };
+      const session = { 'Bitacora-Position': positions, ...(topicId && { [topicIdHeader]: topicId }) };
       const consistency = wanted ?? (positions ? 'session' : undefined);
       return {
         method: body ? 'POST' : 'GET',
@@ -277,14 +277,11 @@ export class Table<T, R = AnyRelated> {
     else if (onlyIf === 'present') headers['If-Match'] = '*';
     else if (onlyIf !== undefined) {
       const { partition, offset, timestamp, topicId } = onlyIf as Partial<Written>;
-      // Across origins, the topic id goes into the ETag. The browser would fail the write if the id were in a header
-      // that an older node does not allow.
-      const isInTag = topicId && this.#parts.connection.isCrossOrigin;
       // The timestamp is sent only with a topic id. A version without one may be an old entry into which the program
       // has put a new offset.
-      const suffix = `${topicId && Number.isSafeInteger(timestamp) ? `-${timestamp}` : ''}${isInTag ? `-~${topicId}` : ''}`;
+      const suffix = topicId && Number.isSafeInteger(timestamp) ? `-${timestamp}` : '';
       headers['If-Match'] = `"${partition}-${offset}${suffix}${topicSuffix(onlyIf)}"`;
-      if (topicId && !isInTag) headers[topicIdHeader] = topicId;
+      if (topicId) headers[topicIdHeader] = topicId;
     }
     return this.#send(text, { method, path: this.#queryString({ key: text, ttlMs }), headers, body }, signal);
   }
@@ -321,16 +318,13 @@ export class Table<T, R = AnyRelated> {
    * Retries transient failures until the signal aborts, but no write that may have taken effect, unless it is an
    * insert.
    */
-  async #call(request: (omitsId: boolean) => Attempt, signal: AbortSignal): Promise<Answer> {
+  async #call(request: () => Attempt, signal: AbortSignal): Promise<Answer> {
     /** The error of an insert that may have taken effect. A later refusal does not prove that nothing was written. */
     let doubt: DatabaseError | undefined;
     const { connection } = this.#parts;
     const sessions = this.#sessions;
-    // Whether this attempt leaves out the topic id. Across origins, every second attempt does, because a browser fails
-    // a request with a header that an older node does not allow.
-    let omitsId = false;
     for (let failures = 0; ; failures += 1) {
-      const attempt = request(omitsId);
+      const attempt = request();
       const isSession = attempt.headers?.['Bitacora-Position'];
       try {
         const answer = await connection
@@ -340,11 +334,9 @@ export class Table<T, R = AnyRelated> {
             return answerOf(error.cause as Response, undefined);
           });
         sessions.topicId ??= answer.topicId;
-        if (!omitsId || !isSession || (answer.topicId ?? sessions.topicId) === sessions.topicId) return answer;
-        omitsId = false;
+        return answer;
       } catch (error) {
         if (!(error instanceof DatabaseError)) throw error;
-        omitsId = !omitsId && connection.isCrossOrigin && error.code === 'unavailable';
         if (error.mayBeWritten) {
           if (!attempt.headers?.['Idempotency-Key']) throw error;
           doubt = error;

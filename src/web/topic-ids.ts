@@ -9,7 +9,7 @@ const leftMax = 4;
  * one from the new topic, so their positions must neither join the new session nor replace it.
  */
 export class TopicSessions<Session> {
-  /** The id of the topic of `current`. It is undefined until a node sends one. Nodes before 0.6.0 never do. */
+  /** The id of the topic of `current`. It is undefined until a node sends one. */
   topicId: string | undefined;
   current: Session;
   readonly #left = new Map<string, Session>();

@@ -106,9 +106,9 @@ describe('a new installation with the setting "defaults"', function () {
     expect(node.output + (await (await node.fetch('/tables')).text())).not.to.match(/past_not_kept|keep its past/);
   });
 
-  it('keeps long numbers in the library, unless the format says otherwise', async () => {
+  it('keeps long numbers in the library', async () => {
     const id = 2n ** 63n - 1n;
-    const connections = new Connections({ brokers: kafka.brokerList.split(','), defaults });
+    const connections = new Connections({ brokers: kafka.brokerList.split(',') });
     const place = { kafka: connections, topic: freshTopicName('numbers'), createWithPartitions: 1 };
     const opened: { close(): Promise<void> }[] = [connections];
     try {
@@ -116,14 +116,9 @@ describe('a new installation with the setting "defaults"', function () {
       opened.unshift(table);
       await table.put('a', { id });
       expect(table.get('a')?.value).to.deep.equal({ id });
-      for (const [value, read] of [
-        [formatNamed('padded-json'), id],
-        [json({ exactNumbers: false }), `${id}`],
-      ] as const) {
-        const other = await openTable({ ...place, value });
-        opened.unshift(other);
-        expect(other.get('a')?.value).to.deep.equal({ id: read });
-      }
+      const other = await openTable({ ...place, value: formatNamed('padded-json') });
+      opened.unshift(other);
+      expect(other.get('a')?.value).to.deep.equal({ id });
       const machine = () => ({ apply: (command: bigint) => command });
       const member = await replicate({ kafka: connections, topic: freshTopicName('journal'), machine });
       opened.unshift(member);
@@ -132,6 +127,6 @@ describe('a new installation with the setting "defaults"', function () {
     } finally {
       for (const each of opened) await each.close();
     }
-    expect(() => new Connections({ brokers: [], defaults: '0.6' as never })).to.throw('use 0.5');
+    expect(() => new Connections({ brokers: [], defaults: '0.6' as never })).to.throw('only 0.5 is supported');
   });
 });

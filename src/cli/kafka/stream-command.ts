@@ -51,7 +51,7 @@ export const streamCommand = kafkaCommand({
     'examples/totals.js is such a file. docs/EMBED.md explains it. TypeScript files (.ts) need Node.js 22.18 or later.',
     'Start the same command several times, also on other machines, to share the work. It ends after an error, so let a supervisor restart it.',
   ],
-  examples: ['bitacora stream examples/totals.js --defaults 0.5 --on-error dead-letter --port 9100'],
+  examples: ['bitacora stream examples/totals.js --on-error dead-letter --port 9100'],
   async run({ flags, positionals, connection }, { interrupted }) {
     const logger = createLogger(flags.logLevel, { terminal: process.stdout.isTTY });
     const streams = await streamsOf(positionals[0]!);
@@ -71,12 +71,7 @@ export const streamCommand = kafkaCommand({
       const start = async (stream: Topology): Promise<void> => {
         // Pass connection settings and not a Kafka client. The user's file may import another copy of this package, and
         // that copy would not recognize the errors that a client of this copy throws.
-        const started = await stream.run({
-          ...connection,
-          logger,
-          onError: flags.onError,
-          defaults: flags.defaults?.name,
-        });
+        const started = await stream.run({ ...connection, logger, onError: flags.onError });
         // `Promise.race` below reports the error if the stream fails.
         started.ended.catch(() => {});
         running.push(started);

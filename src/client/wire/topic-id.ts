@@ -2,7 +2,7 @@ import type { Walk } from '../../formats/avro/bounds.ts';
 import { callMetadata } from './protocol.ts';
 
 // Calls and responses name their topic in the metadata `topicId`, as HTTP does in the header `Bitacora-Topic-Id`.
-// Every Avro client and every older node skips metadata that it does not know.
+// Every Avro client skips metadata that it does not know.
 
 type Metadata = { readonly token?: Buffer | undefined; readonly topicId?: string | undefined };
 

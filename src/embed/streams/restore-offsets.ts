@@ -83,7 +83,7 @@ export async function refusePartialResume(
       const position = found[index]?.position ?? earliest;
       // A task that has just started saves its position and its offset together, so the offset is read last.
       if (position <= earliest || position > end || (await hasOffset(writer, topic, [partition], true))) continue;
-      const detail = `The consumer group "${group}" has offsets, but none for partition ${partition} of "${topic}". If a process without resumeAfterPause has started over, let it read all partitions first. If that offset was deleted, set it to ${position}.`;
+      const detail = `The consumer group "${group}" has offsets, but none for partition ${partition} of "${topic}". If a process that saves no positions has started over, let it read all partitions first. If that offset was deleted, set it to ${position}.`;
       throw new BitacoraError('topic_unusable', detail);
     }
   } finally {

@@ -3,8 +3,9 @@ import { unfit } from '../../kafka/follow/topic-guard.ts';
 import type { Log, TopicDescription } from '../../kafka/log.ts';
 import { systemClock, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, rootMessage } from '../../runtime/errors.ts';
+import { checkFixed } from '../../runtime/options/fixed-settings.ts';
 import { commandLine } from '../../runtime/shell-words.ts';
-import { type DefaultsOption, defaultsIn, Kafka, type KafkaOptions } from '../kafka.ts';
+import { type DefaultsOption, Kafka, type KafkaOptions } from '../kafka.ts';
 import { Openable } from '../openable.ts';
 import { openTable, type TopicTable } from '../topic-table.ts';
 import { formatOf } from '../value-formats.ts';
@@ -21,8 +22,8 @@ import { Fold, Route, type RouteOptions, type Work } from './work.ts';
 interface StreamOptions extends DefaultsOption {
   /** Decides what happens to a record for which a function throws. The default is `stop`. */
   readonly onError?: OnError;
-  /** Lets a stream with a table save its positions, and continue from them if Kafka has forgotten its offsets. */
-  readonly resumeAfterPause?: boolean;
+  /** A stream always saves its positions, and continues from them if Kafka has forgotten its offsets. */
+  readonly resumeAfterPause?: true;
 }
 
 /** The options of a stream, with either an existing `Kafka` or the options to connect to Kafka. */
@@ -55,7 +56,7 @@ interface Running {
 
 interface Stage {
   readonly log: Log;
-  readonly saved: SavedPositions | undefined;
+  readonly saved: SavedPositions;
   readonly makeTrail: (partition: number) => TrailKeeper | undefined;
   readonly makeWork: (partition: number) => Work;
 }
@@ -79,8 +80,8 @@ export class RunningStream extends Openable {
   readonly #running = new Map<string, Running>();
   readonly #counts: Counts = { records: 0, failures: 0, deadLetters: 0 };
   #table: TopicTable<unknown> | undefined;
-  /** The positions in the source topic, if the stream saves them. */
-  #saved: SavedPositions | undefined;
+  /** The positions in the source topic. They are set while the stream opens. */
+  #saved!: SavedPositions;
   #hasWarnedOfResume = false;
   #member: GroupMember | undefined;
   #tidying: NodeJS.Timeout | undefined;
@@ -89,6 +90,7 @@ export class RunningStream extends Openable {
 
   constructor(name: string, plan: Plan, options: RunStreamOptions) {
     super();
+    checkFixed(options);
     this.name = name;
     this.#plan = plan;
     this.#options = options;
@@ -144,7 +146,7 @@ export class RunningStream extends Openable {
     // Allow larger records than the source topic does, because the stream adds keys, headers and error messages.
     const maxMessageBytes = description.maxMessageBytes + 64 * 1024;
     const bound = (topic: string, format: Plan['source']['format']) =>
-      formatOf(format, { topic, part: 'value', logger, defaults: defaultsIn(this.#options) });
+      formatOf(format, { topic, part: 'value', logger });
     const format = bound(source.topic, source.format);
     const topic = table === undefined ? target : `${this.name}-repartition`;
     const route = { topic, partitions: 0 };
@@ -164,7 +166,6 @@ export class RunningStream extends Openable {
         source: source.topic,
         between: topic,
         table: target,
-        isStrict: this.#mayResume,
         warn: (text) => this.#warn(text),
       });
       const refusal = isNew ? await start.checkNewTable() : undefined;
@@ -172,14 +173,7 @@ export class RunningStream extends Openable {
       // initial value.
       const whyUnfit = found && unfit(found, { retention: { isAllowed: false } });
       if (whyUnfit !== undefined) throw new BitacoraError('topic_unusable', whyUnfit);
-      const { defaults } = this.#options;
-      this.#table = await openTable({
-        kafka,
-        defaults,
-        topic: target,
-        value: results,
-        createWithPartitions: partitions,
-      });
+      this.#table = await openTable({ kafka, topic: target, value: results, createWithPartitions: partitions });
       if (refusal !== undefined) throw refusal;
       const between = client.topic(topic);
       this.#tidying = setInterval(() => void this.#tidy(topic), tidyEveryMs).unref();
@@ -188,15 +182,15 @@ export class RunningStream extends Openable {
       const output = await this.#describe(target);
       const regrouped = await this.#create(topic, output.partitions, maxMessageBytes);
       route.partitions = regrouped.partitions;
-      if (this.#mayResume) this.#saved = await SavedPositions.open(kafka, this.name, description, output);
-      const saved = this.#saved?.ofReduce(regrouped);
+      this.#saved = await SavedPositions.open(kafka, this.name, description, output);
+      const saved = this.#saved.ofReduce(regrouped);
       const hasBegun = this.#table.size === 0 && (await this.#beginEmptyTable(start, partitions, isNew));
       if (!hasBegun) await this.#checkPosition(route, partitions, saved);
-      if (this.#saved !== undefined) await refusePartialResume(client, this.name, source.topic, this.#saved);
+      await refusePartialResume(client, this.name, source.topic, this.#saved);
       this.#stages.set(topic, {
         log: between,
         saved,
-        makeTrail: (partition) => saved && new TrailKeeper(target, client.topic(target), partition),
+        makeTrail: (partition) => new TrailKeeper(target, client.topic(target), partition),
         makeWork: (partition) =>
           new Fold({
             format: changedFormat ?? format,
@@ -208,7 +202,7 @@ export class RunningStream extends Openable {
           }),
       });
     }
-    const trailed = this.#saved && table && this.#stages.get(topic)!.log;
+    const trailed = table && this.#stages.get(topic)!.log;
     const mark = trailed && savedHeader;
     this.#stages.set(source.topic, {
       log: input,
@@ -264,14 +258,10 @@ export class RunningStream extends Openable {
     return this.#describe(topic);
   }
 
-  get #mayResume(): boolean {
-    return this.#options.resumeAfterPause ?? defaultsIn(this.#options)?.resumeAfterPause ?? false;
-  }
-
   /** Prepares the start with an empty table. Returns false if only the saved copy has the position in the source. */
   async #beginEmptyTable(start: EmptyStart, sourcePartitions: number, isTableNew: boolean): Promise<boolean> {
     // A task saves its position and its offset together, so the offsets are read last.
-    const hasSaved = await this.#saved?.hasAny([...Array(sourcePartitions).keys()]);
+    const hasSaved = await this.#saved.hasAny([...Array(sourcePartitions).keys()]);
     const offsets = await start.offsets();
     if (hasSaved && !offsets.routed.some(Boolean)) {
       if (!isTableNew) return false;
@@ -289,7 +279,7 @@ export class RunningStream extends Openable {
   async #checkPosition(
     route: RouteOptions['target'],
     sourcePartitions: number,
-    ofReduce: SavedPositions | undefined,
+    ofReduce: SavedPositions,
   ): Promise<void> {
     const { source, target } = this.#plan;
     const { client } = this.#kafka;
@@ -302,23 +292,17 @@ export class RunningStream extends Openable {
       // Do not wait for open transactions yet. One may belong to a crashed resume, which `restoreOffsets` ends.
       if (await isKnown(false)) return;
       // Kafka drops the offsets of a group that has had no member for `offsets.retention.minutes`.
-      if (ofReduce !== undefined) {
-        await Promise.all([route.topic, target].map((topic) => untilTransactionsEnd(topic, client.topic(topic))));
-      }
-      const routed = (await this.#saved?.find(inputs)) ?? [];
-      const reduced = await ofReduce?.find(partitions);
-      const canResume = reduced && (await areCurrent(routed, reduced, client.topic(route.topic), client.topic(target)));
-      if (canResume) {
+      await Promise.all([route.topic, target].map((topic) => untilTransactionsEnd(topic, client.topic(topic))));
+      const routed = await this.#saved.find(inputs);
+      const reduced = await ofReduce.find(partitions);
+      if (await areCurrent(routed, reduced, client.topic(route.topic), client.topic(target))) {
         const restored = await restoreOffsets(client, this.name, { [source.topic]: routed, [route.topic]: reduced });
         for (const { topic, partition, position } of restored) this.#warnOfResume(topic, partition, position);
         return;
       }
       // Another process may have continued during the check, or may be committing its first results just now.
       if (await isKnown(true)) return;
-      const cure = this.#mayResume
-        ? 'Use a new table.'
-        : 'Use a new table. A stream that always runs with resumeAfterPause (or defaults 0.5) outlasts such a pause.';
-      const detail = `Table "${target}" ${hasResults ? 'has' : 'may have had'} results, but Kafka does not know up to which record: another program has written them, or this stream was not run for a long time. ${cure}`;
+      const detail = `Table "${target}" ${hasResults ? 'has' : 'may have had'} results, but Kafka does not know up to which record: another program has written them, or this stream was not run for a long time. Use a new table.`;
       throw new BitacoraError('topic_unusable', detail);
     } finally {
       group.close();
@@ -353,7 +337,7 @@ export class RunningStream extends Openable {
         : 'use a new table';
     const text =
       `the consumer group has no offset for partition ${partition} of "${topic}", so the stream continues at offset ` +
-      `${position}, which topic "${this.#saved!.topic}" has saved; to write everything again, ${cure}`;
+      `${position}, which topic "${this.#saved.topic}" has saved; to write everything again, ${cure}`;
     this.#warn(text);
   }
 

@@ -45,22 +45,17 @@ export class SavedPositions {
     this.#keyPrefix = keyPrefix;
   }
 
-  /**
-   * Finds or creates the topic. If Kafka does not let the stream write to it, this logs a warning and returns
-   * undefined.
-   */
+  /** Finds or creates the topic. Rejects with `log_rejected` if Kafka does not let the stream write to it. */
   static async open(
     kafka: Kafka,
     streamName: string,
     source: TopicDescription,
     target: TopicDescription,
-  ): Promise<SavedPositions | undefined> {
+  ): Promise<SavedPositions> {
     const ids = { sourceId: source.topicId, targetId: target.topicId, origin: { clusterId: source.clusterId } };
     const positions = new SavedPositions(kafka, streamName + topicSuffix, ids);
-    return positions.#prepare().then(
-      () => positions,
-      (error: unknown) => positions.#warnIfRefused(error),
-    );
+    await positions.#prepare().catch((error: unknown) => positions.#explainRefusal(error));
+    return positions;
   }
 
   /** Returns the positions of the step `reduce`, whose source is the repartition topic. */
@@ -89,9 +84,9 @@ export class SavedPositions {
   }
 
   async #visible(partitions: readonly number[]): Promise<(Position | undefined)[]> {
-    const values = await this.#lastValues().catch((error: unknown) => this.#warnIfRefused(error));
+    const values = await this.#lastValues().catch((error: unknown) => this.#explainRefusal(error));
     return partitions.map((partition) => {
-      const text = values?.get(this.#keyPrefix + partition);
+      const text = values.get(this.#keyPrefix + partition);
       return text === undefined ? undefined : this.#positionIn(text);
     });
   }
@@ -132,16 +127,11 @@ export class SavedPositions {
     return last;
   }
 
-  /**
-   * Rethrows any error but a refusal by Kafka. Earlier releases needed no right to this topic, so a stream runs without
-   * one.
-   */
-  #warnIfRefused(error: unknown): undefined {
+  /** Rethrows the error. If Kafka has refused the stream, the new error says which rights it needs. */
+  #explainRefusal(error: unknown): never {
     if (!(error instanceof BitacoraError) || error.code !== 'log_rejected') throw error;
-    this.#kafka.logger.warn(
-      `the stream cannot use topic "${this.topic}", so it loses its place if Kafka forgets its offsets ` +
-        `(offsets.retention.minutes); let it create, read and write that topic: ${error.detail}`,
-    );
+    const detail = `The stream cannot use topic "${this.topic}", which keeps its place when Kafka forgets its offsets. Let it create, read and write that topic: ${error.detail}`;
+    throw new BitacoraError('log_rejected', detail, { cause: error });
   }
 }
 

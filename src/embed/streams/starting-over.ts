@@ -27,8 +27,6 @@ interface StartOptions {
   /** The name of the repartition topic. */
   readonly between: string;
   readonly table: string;
-  /** Whether a group without offsets is refused if records might count twice. Otherwise the stream only warns. */
-  readonly isStrict: boolean;
   readonly warn: (text: string) => void;
 }
 
@@ -134,12 +132,12 @@ export class EmptyStart {
   }
 
   async #keepLeftovers({ routed, reduced }: GroupOffsets): Promise<void> {
-    const { client, group, source, between, isStrict } = this.#options;
+    const { client, group, source, between } = this.#options;
     const writer = client.transactionalWriter(group, group);
     // Another process may have written the records a moment ago, or have skipped them.
     if (await hasOffset(writer, source, [...routed.keys()], true, routed).finally(() => writer.close())) return;
-    if (isStrict && ![...routed, ...reduced].some(Boolean)) {
-      const detail = `An earlier run has left records in "${between}", and "${source}" may lack some of their originals. Delete the topic "${between}" to count only what the source has. Or, to reduce those records too and risk counting some twice, run the stream once without resumeAfterPause and without defaults 0.5.`;
+    if (![...routed, ...reduced].some(Boolean)) {
+      const detail = `An earlier run has left records in "${between}", and "${source}" may lack some of their originals. Delete the topic "${between}" to count only what the source has. Or, to reduce those records too and risk counting some twice, set the offsets of the consumer group "${group}" to the start of "${source}".`;
       throw new BitacoraError('topic_unusable', detail);
     }
     this.#warn(

@@ -7,7 +7,7 @@ import { BitacoraError, type ErrorCode, rootMessage } from '../../runtime/errors
 import type { Logger } from '../../runtime/logger.ts';
 import { contentTypeOf } from '../../table/protocol/records.ts';
 import type { SavedPositions } from './saved-positions.ts';
-import { isOwn, metadataOf, type Position, savedHeader, skippedMetadata, type TrailKeeper } from './trail.ts';
+import { metadataOf, type Position, savedHeader, skippedMetadata, type TrailKeeper } from './trail.ts';
 import { type SourceRecord, TopicOutbox, type Work } from './work.ts';
 
 /**
@@ -34,8 +34,8 @@ export interface TaskOptions {
   readonly isSource: boolean;
   readonly log: Log;
   readonly writer: TransactionalWriter;
-  readonly saved: SavedPositions | undefined;
-  /** Only a stream with a table and saved positions has this. */
+  readonly saved: SavedPositions;
+  /** Only a stream with a table has this. */
   readonly trail: TrailKeeper | undefined;
   /** Called if the group has no offset, and the task continues at its saved position. */
   readonly onResumed: (position: number) => void;
@@ -197,7 +197,7 @@ export class Task {
   }
 
   async #start(): Promise<number> {
-    const { topic, partition, isSource, log, writer, saved, trail, logger } = this.#options;
+    const { topic, partition, log, writer, trail, logger } = this.#options;
     const [ofGroup] = await writer.positions(topic, [partition]);
     const { earliest } = (await log.ends())[partition]!;
     const found = ofGroup === undefined ? await this.#savedPosition() : undefined;
@@ -218,16 +218,15 @@ export class Task {
     }
     const position = Math.max(committed, earliest);
     // Make the group and the saved copy agree now, because no further record may come. The group's offset may have been
-    // forgotten, reset by a user, or committed by a release that saves no positions. For the same reason, mark an
-    // offset in the source as the stream's own, or the next start would take it for one that a user has just set.
-    const lacksMark = isSource && ofGroup !== undefined && !isOwn(ofGroup);
-    if (saved !== undefined || lacksMark) await this.#commitAt(position, [], ofGroup?.metadata === skippedMetadata);
+    // forgotten, reset by a user, or stored without a saved copy. The commit also marks an offset in the source as the
+    // stream's own, or the next start would take it for one that a user has just set.
+    await this.#commitAt(position, [], ofGroup?.metadata === skippedMetadata);
     return position;
   }
 
   async #savedPosition(): Promise<Position | undefined> {
     const { partition, log, saved, onResumed } = this.#options;
-    const found = (await saved?.find([partition]))?.[0];
+    const found = (await saved.find([partition]))[0];
     // Without topic ids, only its offsets show that the source was recreated.
     if (found === undefined || found.position > (await log.highWatermarks())[partition]!) return undefined;
     onResumed(found.position);
@@ -237,7 +236,7 @@ export class Task {
   #commitAt(readUpTo: number, written: readonly PartitionRecords[], hasOnlySkipped = false): Promise<void> {
     const { topic, partition, writer, saved, trail } = this.#options;
     const metadata = hasOnlySkipped ? skippedMetadata : metadataOf(trail?.isOfReduce ? trail : {});
-    const last = saved && {
+    const last = {
       topic: saved.topic,
       partition: 0,
       record: () => saved.recordOf(partition, { position: readUpTo, ...trail?.trailOf(writer) }),

@@ -3,8 +3,8 @@ import { checkWindowBytes } from '../../kafka/read/all-keys.ts';
 import { PartitionReader, passOn } from '../../kafka/read/partition-reader.ts';
 import type { GroupOffset, TransactionalWriter } from '../../kafka/write/transactional-writer.ts';
 
-// Some processes save no positions: those without `resumeAfterPause`, and those without the right to. They leave the
-// saved positions of a stream with a table outdated. So each position has a trail, which reveals their later output.
+// A stream's topics may have records that no saved position accounts for: those of another program, or of a run of
+// 0.6.0 that saved none. So each position of a stream with a table has a trail, which reveals such later output.
 
 export interface Trail {
   /** By partition of the task's output, an offset that lies after all that it has written, and before any successor. */

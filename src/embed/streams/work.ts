@@ -2,7 +2,7 @@ import type { RecordHeaders } from '../../kafka/log.ts';
 import { partitioners } from '../../kafka/partitioner.ts';
 import type { EncodableRecord } from '../../kafka/protocol/batch-encoder.ts';
 import type { PartitionRecords } from '../../kafka/write/transactional-writer.ts';
-import { cloneOf } from '../json-numbers.ts';
+import { cloneOf, isExactNumber } from '../json-numbers.ts';
 import type { TopicTable } from '../topic-table.ts';
 import { asBuffer, type Format } from '../value-formats.ts';
 import type { Step, StreamRecord, TablePlan } from './plan.ts';
@@ -262,6 +262,8 @@ function returned(name: string, result: unknown): unknown {
 
 function groupKey(key: unknown): Buffer {
   if (typeof key === 'string' && key !== '') return Buffer.from(key);
+  // A long id in JSON has the same key as its digits in a string.
+  if (isExactNumber(key)) return Buffer.from(String(key));
   throw new TypeError(`groupBy needs a text that is not empty, not ${JSON.stringify(key)}`);
 }
 

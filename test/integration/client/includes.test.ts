@@ -8,7 +8,6 @@ import { type Client, connect } from '../../../src/client/client.ts';
 import type { QueryPageData } from '../../../src/client/wire/database-data.ts';
 import { avroClientOn } from '../../support/avro/avro-rig.ts';
 import { AvroSocket } from '../../support/avro/avro-socket.ts';
-import { optionWarningsOf } from '../../support/judges/option-warnings.ts';
 import { kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
 import { ConfiguredNodes } from '../../support/nodes/configured-nodes.ts';
@@ -89,18 +88,17 @@ describe(`includes at the Avro port and in commands, with ${kafkaName}`, functio
   const oneLine = '{"lines":{"limit":1,"fields":["product_id"]}}';
   const cutNote = 'The include "lines" has more rows than are shown';
 
-  it('only warns of include in the methods that have always taken any option', async () => {
+  it('refuses include in the methods that cannot honour it', async () => {
     const options = { include: ['customer'] } as object;
-    const warnings = await optionWarningsOf(async () => {
-      expect(String((await db.get('1', options))?.value)).to.equal(rows.orders![0]);
-      expect(await db.getMany(['1'], options)).to.have.nested.property('0.status', 'fulfilled');
-      expect(await all(db.scan(options))).to.have.length(2);
-      const changes = db.watch(options);
-      expect((await changes.next()).done).to.equal(false);
-      await changes.return();
-    });
-    const methods = ['get', 'getMany', 'scan', 'watch'];
-    expect(warnings).to.deep.equal(methods.map((method) => `${method} has no option "include"`));
+    const calls = {
+      get: () => db.get('1', options),
+      getMany: () => db.getMany(['1'], options),
+      scan: () => all(db.scan(options)),
+      watch: async () => db.watch(options),
+    };
+    for (const [method, call] of Object.entries(calls)) {
+      expect(await call().then(() => '', String)).to.include(`${method} has no option "include"`);
+    }
   });
 
   it('gives the client rows, null and lists, with all digits', async () => {

@@ -13,7 +13,6 @@ import {
   type TopicTable,
 } from '../../../src/embed/embed.ts';
 import { registered, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
-import { optionWarningsOf } from '../../support/judges/option-warnings.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../../support/kafka/topics.ts';
 
@@ -88,6 +87,8 @@ describe(`table.find on ${kafkaName}`, () => {
       () => table.count(include),
       () => table.groups({ by: ['a'], ...include }).next(),
       () => table.live(include).next(),
+      () => table.entries(include).next(),
+      () => table.changes(include).next(),
     ]) {
       const error = await call().catch((thrown: unknown) => thrown);
       expect(error, String(call)).to.include({ code: 'parameter_invalid' });
@@ -95,22 +96,11 @@ describe(`table.find on ${kafkaName}`, () => {
     }
   });
 
-  it('only warns of the options of nodes where programs could always pass any option', async () => {
-    const warnings = await optionWarningsOf(async () => {
-      const options = { relations: {}, keep: true, keepFields: ['a'] } as object;
-      const table = await tableOf({ value: json(), ...options }, { a: { id: 1 } });
-      const include = { include: ['customer'] } as object;
-      expect(Reflect.apply(table.get, table, ['a', include]).value).to.deep.equal({ id: 1 });
-      expect((await table.entries(include).next()).value![0]).to.equal('a');
-      for await (const change of table.changes(include)) {
-        expect(change).to.include({ key: 'a' });
-        break;
-      }
-    });
-    expect(warnings).to.deep.equal([
-      ...['relations', 'keep', 'keepFields'].map((name) => `openTable has no option "${name}"`),
-      ...['get', 'entries', 'changes'].map((method) => `${method} has no option "include"`),
-    ]);
+  it('refuses the options of nodes', async () => {
+    for (const [name, setting] of Object.entries({ relations: {}, keep: 'rows', keepFields: ['a'] })) {
+      const opening = openTable({ brokers: ['127.0.0.1:1'], topic: 't', [name]: setting });
+      expect(await opening.then(() => '', String)).to.include(`openTable has no option "${name}"`);
+    }
   });
 
   for (const indexes of [[], ['price', ['category', 'price']]]) {

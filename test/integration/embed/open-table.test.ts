@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import {
   type BitacoraError,
+  formatNamed,
   json,
   Kafka,
   type OpenTableOptions,
@@ -76,6 +77,29 @@ describe(`openTable on ${kafkaName}`, () => {
     expect(table.has(key)).to.equal(false);
   });
 
+  for (const [name, key] of [
+    ['json', json<object>()],
+    ['msgpack', formatNamed<unknown>('msgpack')],
+  ] as const) {
+    it(`finds a key in ${name} that was stored with a long number as a string`, async () => {
+      const table = await openTable<string, unknown>({
+        brokers: kafka.brokerList.split(','),
+        topic,
+        key,
+        value: string,
+      });
+      open.push(table as unknown as TopicTable<unknown>);
+      const id = '9007199254740993';
+      const stored = name === 'json' ? `{"id":"${id}"}` : Buffer.from(`\x81\xa2id\xb0${id}`, 'latin1');
+      await produceRaw(kafka, topic, [{ key: stored, value: 'old' }]);
+      await until(() => table.size === 1);
+      const [listed] = (await table.entries().next()).value!;
+      expect([table.get({ id })?.value, table.get(listed)?.value]).to.deep.equal(['old', 'old']);
+      await table.put({ id }, 'new');
+      expect([table.get({ id })?.value, table.size]).to.deep.equal(['new', 1]);
+    });
+  }
+
   it('refuses a put that it cannot store as it was given', async () => {
     const table = await openTable({ brokers: kafka.brokerList.split(','), topic });
     open.push(table as TopicTable<unknown>);
@@ -83,6 +107,9 @@ describe(`openTable on ${kafkaName}`, () => {
     expect((await refusal(table.put('k', 'text' as never))).message).to.include('a Buffer or Uint8Array, not a string');
     expect((await refusal(table.put('k', value, { ttlMs: '5000' as never }))).code).to.equal('parameter_invalid');
     expect((await refusal(table.put('k', value, { onlyIf: 'present' } as never))).code).to.equal('parameter_unknown');
+    expect((await refusal(table.put('k', value, { onlyIf: undefined } as never))).code).to.equal('parameter_unknown');
+    const deleting = Reflect.apply(table.delete, table, ['k', { onlyIf: 'present' }]);
+    expect((await refusal(deleting)).code).to.equal('parameter_unknown');
     expect(table.size).to.equal(0);
   });
 

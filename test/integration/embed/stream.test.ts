@@ -12,7 +12,7 @@ import {
 } from '../../../src/embed/embed.ts';
 import { Kafka as Client } from '../../../src/embed/kafka.ts';
 import { GroupMember } from '../../../src/embed/streams/group-member.ts';
-import { SavedPositions } from '../../../src/embed/streams/saved-positions.ts';
+import { forgetPositions, SavedPositions } from '../../../src/embed/streams/saved-positions.ts';
 import { Task } from '../../../src/embed/streams/task.ts';
 import { areCurrent } from '../../../src/embed/streams/trail.ts';
 import { KafkaError } from '../../../src/kafka/protocol/errors.ts';
@@ -82,6 +82,19 @@ describe(`stream on ${kafkaName}`, function () {
       .groupBy((each) => each.customer)
       .reduce((sum, each) => sum + each.amount, 0)
       .toTable(target);
+  /** Runs a process that neither saves positions nor finds any. It stands for a run of 0.6.0 with no options. */
+  const runUnsaved = (topology: Topology): Promise<RunningStream> => {
+    const { open } = SavedPositions;
+    const none = {
+      topic: `${topology.name}-positions`,
+      ofReduce: () => none,
+      find: async (partitions: number[]) => partitions.map(() => undefined),
+      hasAny: async () => false,
+      recordOf: () => ({ key: Buffer.from('probe'), value: null, timestampMs: Date.now() }),
+    };
+    SavedPositions.open = (...all) => open(...all).then(() => none as never);
+    return run(topology).finally(() => Object.assign(SavedPositions, { open }));
+  };
   const warningsOfRun = async (options?: Partial<RunStreamOptions>): Promise<string> => {
     const warnings: string[] = [];
     const logger = { ...console, debug() {}, info() {}, warn: (line: string) => warnings.push(line) };
@@ -241,38 +254,37 @@ describe(`stream on ${kafkaName}`, function () {
 
     beforeEach(async () => {
       await produceRaw(kafka, orders, [{ ...order('ana', 5), partition: 0 }]);
-      const first = await run(spending(), { resumeAfterPause: true });
+      const first = await run(spending());
       await expectResults({ ana: 5 });
       await until(async () => (await first.status()).isReady);
       await first.close();
       await withAdmin(kafka, (admin) => admin.deleteGroups([first.name]));
     });
 
-    it('counts each record once with resumeAfterPause, and names that option without it', async () => {
+    it('counts each record once, and refuses the option that would turn that off', async () => {
       await produceRaw(kafka, orders, [
         { ...order('ana', 1), partition: 0 },
         { ...order('eva', 2), partition: 1 },
       ]);
-      expect(await refusalOf({})).to.include('resumeAfterPause');
-      expect(await refusalOf({ defaults: '0.5', resumeAfterPause: false })).to.include('resumeAfterPause');
-      await Promise.all([1, 2].map(() => run(spending(), { defaults: '0.5' })));
+      expect(await refusalOf({ resumeAfterPause: false as never })).to.include('resumeAfterPause');
+      await Promise.all([1, 2].map(() => run(spending())));
       await expectResults({ ana: 6, eva: 2 });
     });
 
-    it('counts each record once if a process without that option takes over before all tasks have begun', async () => {
+    it('counts each record once if a process that saves no positions takes over before all tasks have begun', async () => {
       const runTask = Task.prototype.run;
       Task.prototype.run = async function (signal) {
         if (this.topic !== orders) await runTask.call(this, signal);
       };
       try {
-        const resumed = await run(spending(), { resumeAfterPause: true });
+        const resumed = await run(spending());
         await until(async () => (await resumed.status()).isReady);
         await resumed.close();
       } finally {
         Task.prototype.run = runTask;
       }
       await produceRaw(kafka, orders, [{ ...order('ana', 1), partition: 0 }]);
-      await run(spending());
+      await runUnsaved(spending());
       expect((await recordsOf(target, 2)).map(({ value }) => String(value))).to.deep.equal(['5', '6']);
     });
 
@@ -280,19 +292,19 @@ describe(`stream on ${kafkaName}`, function () {
       const positions = `${spending().name}-positions`;
       const saved = (await rawRecords(kafka, positions)).findLast(({ key }) => String(key) === '0')!;
       await produceRaw(kafka, positions, [{ key: '0', value: null }]);
-      expect(await refusalOf({ resumeAfterPause: true })).to.include('Use a new table.');
+      expect(await refusalOf({})).to.include('Use a new table.');
       await produceRaw(kafka, positions, [{ key: '0', value: saved.value }]);
-      await (await run(spending(), { resumeAfterPause: true })).close();
+      await (await run(spending())).close();
       await withAdmin(kafka, (admin) => admin.deleteGroups([spending().name]));
       await produceRaw(kafka, target, [{ key: 'ana', value: '6' }]);
-      expect(await refusalOf({ resumeAfterPause: true })).to.include('Use a new table.');
+      expect(await refusalOf({})).to.include('Use a new table.');
     });
   });
 
-  describe('with a table and resumeAfterPause', () => {
+  describe('with a table and saved positions', () => {
     const { begin, commit, commitOffsetsIf } = TransactionalWriter.prototype;
     const { hasAny } = SavedPositions.prototype;
-    const resume = () => run(spending(), { resumeAfterPause: true });
+    const resume = () => run(spending());
     const book = (amount: number, partition = 0) => produceRaw(kafka, orders, [{ ...order('ana', amount), partition }]);
     const runAndPause = async (): Promise<void> => {
       await book(5);
@@ -389,8 +401,8 @@ describe(`stream on ${kafkaName}`, function () {
         .groupBy((each) => each.customer)
         .reduce<number>((sum, each) => sum + each.amount || undefined, 0)
         .toTable(target);
-    const startOver = () => run(balances());
-    const resume = () => run(balances(), { resumeAfterPause: true });
+    const startOver = () => runUnsaved(balances());
+    const resume = () => run(balances());
     const book = (amount: number, partition: number) =>
       produceRaw(kafka, orders, [{ ...order('ana', amount), partition }]);
     const startOverWith = (isRun: (task: Task) => boolean) => {
@@ -480,7 +492,7 @@ describe(`stream on ${kafkaName}`, function () {
     const regrouped = () => `${spending().name}-repartition`;
     const forgetOffsets = () => withAdmin(kafka, (admin) => admin.deleteGroups([spending().name]));
     const route = () => produceRaw(kafka, regrouped(), [{ ...order('ana', 1), key: 'ana' }]);
-    const resume = () => run(spending(), { resumeAfterPause: true });
+    const resume = () => run(spending());
     const expectRefusal = async () => {
       await forgetOffsets();
       expect(await resume().then(() => '', String)).to.include('Use a new table.');
@@ -512,10 +524,10 @@ describe(`stream on ${kafkaName}`, function () {
       expect(await resume().then(() => '', String)).to.include('Use a new table.');
     });
 
-    it('refuses if that process has run without resumeAfterPause', async () => {
+    it('refuses if that process has written a result', async () => {
       await first.close();
       await produceRaw(kafka, orders, [order('ana', 1)]);
-      const plain = await run(spending());
+      const plain = await runUnsaved(spending());
       await expectResults({ ana: 6 });
       await plain.close();
       await expectRefusal();
@@ -541,7 +553,7 @@ describe(`stream on ${kafkaName}`, function () {
       const failing = stream(orders, json<Order>())
         .groupBy((each) => each.customer)
         .reduce<number>(() => expect.fail(), 0);
-      const stuck = await run(failing.toTable(target), { onError: 'retry', resumeAfterPause: true });
+      const stuck = await run(failing.toTable(target), { onError: 'retry' });
       await recordsOf(regrouped(), 3);
       await stuck.close();
       await forgetOffsets();
@@ -555,28 +567,25 @@ describe(`stream on ${kafkaName}`, function () {
     const first = await run(spending());
     await until(async () => (await first.status()).records === 1);
     await first.close();
-    await withAdmin(kafka, (admin) => admin.deleteGroups([first.name]));
+    await outputOf(kafka, ['groups', 'delete', first.name]);
     const customers = stream(orders, json<Order>()).groupBy((each) => each.customer);
     await run(customers.reduce((count) => count + 1, 0).toTable(target));
     await expectResults({ ana: 1 });
-    expect(await withAdmin(kafka, (admin) => admin.listTopics())).not.to.include(`${first.name}-positions`);
   });
 
-  for (const resumeAfterPause of [false, true]) {
-    it(`counts each record once after its table and group were deleted, with resumeAfterPause ${resumeAfterPause}`, async () => {
-      const start = () => run(spending(), { resumeAfterPause });
-      await produceRaw(kafka, orders, [{ ...order('ana', 5), partition: 0 }]);
-      const first = await start();
-      await expectResults({ ana: 5 });
-      await first.close();
-      await dropTopic(target);
-      for (const _attempt of [1, 2]) expect(await start().then(() => '', String)).to.include('delete the group');
-      await withAdmin(kafka, (admin) => admin.deleteGroups([first.name]));
-      await produceRaw(kafka, orders, [{ ...order('ana', 100), partition: 0 }]);
-      await Promise.all([start(), start()]);
-      await expectResults({ ana: 105 });
-    });
-  }
+  it('counts each record once after its table and group were deleted', async () => {
+    const start = () => run(spending());
+    await produceRaw(kafka, orders, [{ ...order('ana', 5), partition: 0 }]);
+    const first = await start();
+    await expectResults({ ana: 5 });
+    await first.close();
+    await dropTopic(target);
+    for (const _attempt of [1, 2]) expect(await start().then(() => '', String)).to.include('delete the group');
+    await withAdmin(kafka, (admin) => admin.deleteGroups([first.name]));
+    await produceRaw(kafka, orders, [{ ...order('ana', 100), partition: 0 }]);
+    await Promise.all([start(), start()]);
+    await expectResults({ ana: 105 });
+  });
 
   describe('whose table was deleted', () => {
     const between = () => `${spending().name}-repartition`;
@@ -632,18 +641,23 @@ describe(`stream on ${kafkaName}`, function () {
   describe('with records that wait for reduce', () => {
     const book = (amount: number, timestampMs = amount) =>
       produceRaw(kafka, orders, [{ ...order('ana', amount), partition: 0, timestamp: String(timestampMs) }]);
-    const forgetGroup = () => withAdmin(kafka, (admin) => admin.deleteGroups([spending().name]));
+    /** Deletes the group's offsets, and their copy. */
+    const forgetGroup = async () => {
+      await withAdmin(kafka, (admin) => admin.deleteGroups([spending().name]));
+      await using own = new Client({ brokers: brokers() });
+      await forgetPositions(own.client, spending().name);
+    };
     const expire = (count: number) =>
       withAdmin(kafka, async (admin) => {
         await admin.fetchTopicOffsets(orders);
         await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: String(count) }] });
       });
 
-    const runStuck = async (records: number, options?: Partial<RunStreamOptions>) => {
+    const runStuck = async (records: number) => {
       const failing = stream(orders, json<Order>())
         .groupBy((each) => each.customer)
         .reduce<number>(() => expect.fail(), 0);
-      const stuck = await run(failing.toTable(target), { ...options, onError: 'retry' });
+      const stuck = await run(failing.toTable(target), { onError: 'retry' });
       await until(async () => {
         const status = await stuck.status();
         return status.records === records && status.partitions.every(({ lag }) => lag !== undefined);
@@ -675,26 +689,24 @@ describe(`stream on ${kafkaName}`, function () {
       await expectResults({ ana: 125 });
     });
 
-    for (const resumeAfterPause of [false, true]) {
-      it(`goes on with a new table if it has only skipped records, with resumeAfterPause ${resumeAfterPause}`, async () => {
-        await forgetGroup();
-        await runStuck(3, { resumeAfterPause });
-        await dropTopic(target);
-        expect(await run(spending(), { resumeAfterPause }).then(() => '', String)).to.include('run the stream again');
-        expect(await warningsOfRun({ resumeAfterPause })).not.to.include('stream');
-        await expectResults({ ana: 125 });
-      });
+    it('goes on with a new table if it has only skipped records', async () => {
+      await forgetGroup();
+      await runStuck(3);
+      await dropTopic(target);
+      expect(await run(spending()).then(() => '', String)).to.include('run the stream again');
+      expect(await warningsOfRun()).not.to.include('stream');
+      await expectResults({ ana: 125 });
+    });
 
-      it(`counts them once if a user has reset its offsets, with resumeAfterPause ${resumeAfterPause}`, async () => {
-        await setOffsets(orders, [0, 0, 0]);
-        expect(await warningsOfRun({ resumeAfterPause })).to.include('skips the records');
-        await expectResults({ ana: 125 });
-      });
-    }
+    it('counts them once if a user has reset its offsets', async () => {
+      await setOffsets(orders, [0, 0, 0]);
+      expect(await warningsOfRun()).to.include('skips the records');
+      await expectResults({ ana: 125 });
+    });
 
     it('reduces them, and says so, if a user has set its offsets into the middle of the source', async () => {
       await setOffsets(orders, [3, 0, 0]);
-      expect(await warningsOfRun({ defaults: '0.5' })).to.include('If you have set those offsets back');
+      expect(await warningsOfRun()).to.include('If you have set those offsets back');
       await expectResults({ ana: 25 });
     });
 
@@ -715,17 +727,19 @@ describe(`stream on ${kafkaName}`, function () {
       ['have expired, and the empty table was deleted', () => Promise.all([expire(2), dropTopic(target)])],
       ['were in a source that was recreated', recreateSource],
     ] as const) {
-      it(`reduces them without its group, and says so, if their originals ${what}`, async () => {
+      it(`reduces them only after a user has set its offsets, if their originals ${what}`, async () => {
         await Promise.all([forgetGroup(), lose()]);
+        expect(await run(spending()).then(() => '', String)).to.include('set the offsets');
+        await setOffsets(orders, [0, 0, 0]);
         expect(await warningsOfRun()).to.include('also reduces the records');
         await expectResults({ ana: 125 });
       });
     }
 
-    it('refuses with the new defaults if the source has lost a record, until their topic is deleted', async () => {
+    it('refuses if the source has lost a record, until their topic is deleted', async () => {
       await Promise.all([forgetGroup(), expire(1), dropTopic(target)]);
-      const start = () => run(spending(), { defaults: '0.5' });
-      for (const _attempt of [1, 2]) expect(await start().then(() => '', String)).to.include('defaults 0.5');
+      const start = () => run(spending());
+      for (const _attempt of [1, 2]) expect(await start().then(() => '', String)).to.include('Delete the topic');
       await dropTopic(`${spending().name}-repartition`);
       await start();
       await expectResults({ ana: 120 });
@@ -733,16 +747,17 @@ describe(`stream on ${kafkaName}`, function () {
 
     it('still keeps them after a run on the recreated source has added newer ones', async () => {
       await Promise.all([forgetGroup(), recreateSource()]);
+      await setOffsets(orders, [0, 0, 0]);
       await runStuck(1);
       await forgetGroup();
-      expect(await warningsOfRun()).to.include('also reduces the records');
+      expect(await run(spending()).then(() => '', String)).to.include('An earlier run has left records');
     });
 
-    it('refuses with the new defaults if the source is compacted', async () => {
+    it('refuses if the source is compacted', async () => {
       await Promise.all([forgetGroup(), dropTopic(orders)]);
       await eventually(() => createTopic(kafka, orders, { partitions: 3, config: { 'cleanup.policy': 'compact' } }));
       await book(20, 1);
-      const refusal = await run(spending(), { defaults: '0.5' }).then(() => '', String);
+      const refusal = await run(spending()).then(() => '', String);
       expect(refusal).to.include('An earlier run has left records');
     });
   });
@@ -830,15 +845,33 @@ describe(`stream on ${kafkaName}`, function () {
     expect(await answers.finally(() => own.close())).to.deep.equal([true, false]);
   });
 
-  it('runs with a warning if it cannot use the topic for its positions', async () => {
+  it('refuses to run if it cannot use the topic for its positions', async () => {
     const copying = stream(orders, string).to(target);
     for (const topic of [target, `${copying.name}-positions`]) await createTopic(kafka, topic);
-    await produceRaw(kafka, orders, [order('ana', 5)]);
-    const warnings: string[] = [];
-    await run(copying, { logger: { ...console, debug() {}, info() {}, warn: (line) => warnings.push(line) } });
-    await recordsOf(target, 1);
-    expect(warnings.join()).to.include(`cannot use topic "${copying.name}-positions"`);
-    expect(await rawRecords(kafka, `${copying.name}-positions`)).to.deep.equal([]);
+    expect(await run(copying).then(() => '', String)).to.include(`cannot use topic "${copying.name}-positions"`);
+  });
+
+  it('continues after a run that saved no positions, and then outlasts a pause', async () => {
+    const starts = [runUnsaved, run, run];
+    for (const [index, start] of starts.entries()) {
+      await produceRaw(kafka, orders, [order('ana', 1)]);
+      const started = await start(spending());
+      await expectResults({ ana: index + 1 });
+      await until(async () => (await started.status()).isReady);
+      await started.close();
+      if (start === run) await withAdmin(kafka, (admin) => admin.deleteGroups([started.name]));
+    }
+  });
+
+  it('gives a long id the same group as its digits in a string', async () => {
+    const values = ['"9007199254740993"', '9007199254740993'].map((id) => `{"customer":${id},"amount":1,"paid":true}`);
+    await produceRaw(
+      kafka,
+      orders,
+      values.map((value) => ({ key: 'k', value })),
+    );
+    await run(spending());
+    await expectResults({ '9007199254740993': 2 });
   });
 
   it('looks up values in a table', async () => {

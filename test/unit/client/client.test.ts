@@ -155,22 +155,28 @@ describe('the client', () => {
     expect(node.calls.map(({ key }) => key)).to.deep.equal(['last']);
   });
 
-  it('refuses an undefined condition with the defaults of 0.5', async () => {
-    const strict = await connect({ nodes: [node.address], timeoutMs, defaults: '0.5' });
+  it('refuses a condition that is undefined, misspelled or misplaced', async () => {
     node.onCall = () => node.drop();
     const unset = { onlyIf: undefined as never };
     const outcomes = await Promise.allSettled([
-      strict.put('k', 'v', unset),
-      strict.delete('k', unset),
-      strict.expire('k', 1, unset),
-      strict.putMany([{ key: 'k', value: 'v', ...unset }]),
+      client.put('k', 'v', unset),
+      client.delete('k', unset),
+      client.expire('k', 1, unset),
+      client.putMany([{ key: 'k', value: 'v', ...unset }]),
+      client.put('k', 'v', { onlyif: 'absent' } as never),
+      client.putMany([{ key: 'k', value: 'v' }], { onlyIf: 'absent' } as never),
     ]);
-    await strict.close();
     for (const outcome of outcomes) {
-      expect(String((outcome as PromiseRejectedResult).reason)).to.match(/^TypeError: .*strictConditions/);
+      expect(String((outcome as PromiseRejectedResult).reason)).to.match(/^TypeError: .*onlyIf/i);
     }
-    await client.put('loose', 'v', unset).catch(() => {});
-    expect(node.calls.map(({ key }) => key)).to.deep.equal(['loose']);
+    expect(node.calls).to.deep.equal([]);
+  });
+
+  it('takes the strict settings, and names the upgrade step for a lax one', async () => {
+    const nodes = [node.address];
+    await (await connect({ nodes, defaults: '0.5', strictConditions: true })).close();
+    const refusal = await connect({ nodes, strictConditions: false as never }).then(() => '', String);
+    expect(refusal).to.match(/^TypeError: strictConditions is false: .*CHANGELOG/);
   });
 
   it('rejects invalid options', async () => {

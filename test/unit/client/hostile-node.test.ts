@@ -219,19 +219,6 @@ describe('a client of a hostile node', () => {
       ]);
     });
 
-    it('does not ask a node that has only one table for another', async () => {
-      node.protocol = otherProtocol((json) => {
-        const { request } = json.messages.get;
-        json.messages.get.request = request.filter(({ name }: { name: string }) => name !== 'table');
-      });
-      node.onCall = (call) => call.answer({ found: null, source: 'LOG', partition: 0, position: 4 });
-      const client = await connected({ timeoutMs: 60_000 });
-      expect(await client.get('k')).to.equal(undefined);
-      const prices = await connected({ timeoutMs: 60_000, table: 'prices' });
-      expect(await faultOf(prices.get('k'))).to.include({ code: 'message_unknown', status: 404 });
-      expect(node.calls).to.have.length(1);
-    });
-
     it('rejects a call that the node does not know or answers differently, without sending it', async () => {
       node.protocol = otherProtocol((json) => {
         delete json.messages.multiPut;

@@ -49,7 +49,7 @@ describe('the results of a stream', () => {
   });
 
   it('keep a JsonNumber of the initial value a number', async () => {
-    const format = json<unknown>({ exactNumbers: true });
+    const format = json<unknown>();
     const table = { topic, fresh: () => undefined } as unknown as TopicTable<unknown>;
     const initial = { rates: [new JsonNumber('0.1234567890123456789')] };
     const plan = { keyOf: () => '', fold: (result: unknown) => result, initial, format };

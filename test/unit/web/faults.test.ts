@@ -101,25 +101,6 @@ describe('the web client with a scripted server', () => {
     expect(seen[0]!.request.headers['if-match']).to.equal('"0-4"');
   });
 
-  it('works from another origin with a node that does not allow the header of the topic id', async () => {
-    Object.assign(globalThis, { location: new URL('http://page.example') });
-    stops.push(() => Reflect.deleteProperty(globalThis, 'location'));
-    const table = connect({ url }).table('lines');
-    const topicId = 'A'.repeat(22);
-    replies = [inTopic(topicId, json({ partition: 0, offset: 4, timestamp: 9 })), written(0, 5)];
-    await table.put('a', {}, { onlyIf: await table.put('a', {}) });
-    expect(seen[1]!.request.headers['if-match']).to.equal(`"0-4-9-~${topicId}"`);
-    // A failed preflight looks like a broken connection. The answer from another topic must not count.
-    replies = [hangUp, inTopic('other', json({ entries: [], count: 1 })), json({ entries: [], count: 2 })];
-    expect(await table.query({})).to.include({ count: 2 });
-    expect(sessions().slice(1)).to.deep.equal([
-      'undefined undefined',
-      `0:6 ${topicId}`,
-      '0:6 undefined',
-      `0:6 ${topicId}`,
-    ]);
-  });
-
   it('reads again, linearizably, if an included table lacks its own writes', async () => {
     const db = connect({ url });
     const read = (lines: string) => json({ entries: [], positions: { orders: '0:1', lines, customers: '0:0' } });

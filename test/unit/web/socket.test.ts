@@ -96,14 +96,14 @@ describe('the web client in a page, with a scripted server', () => {
     expect(seen).to.deep.equal(['socket Bearer t1', 'socket Bearer t1', 'socket Bearer t2']);
   });
 
-  it('opens another socket, and reports no error, if an older node closes at a later message', async () => {
+  it('opens another socket, and reports no error, if the node closes at a long later message', async () => {
     scripts = [
       ['\n', line(1)],
       ['\n', line(1), line(2)],
     ];
     const table = listen();
     await until(() => heard.length === 1);
-    for (const socket of sockets.clients) socket.on('message', () => socket.close(1008));
+    for (const socket of sockets.clients) socket.on('message', () => socket.close(1009));
     const stopOther = table.live(
       {},
       () => {},
@@ -207,7 +207,7 @@ describe('the web client in a page, with a scripted server', () => {
   });
 
   const failures: Record<string, () => unknown> = {
-    'an older node refuses the handshake': () => (obstacle = (connection) => connection.end('HTTP/1.1 405 No\r\n\r\n')),
+    'a proxy refuses the handshake': () => (obstacle = (connection) => connection.end('HTTP/1.1 405 No\r\n\r\n')),
     'another server answers': () => scripts.push(['{"type":"connected"}']),
     'only a proxy knows the login': () => scripts.push([refusal(401, 'login_required')]),
     'the browser forbids sockets': () => Object.assign(globalThis, { WebSocket: () => {} }),
