@@ -1,6 +1,6 @@
 # Three Kafka brokers with three controllers, and three nodes at http://127.0.0.1:8082, 8083 and 8084. Run this from the repository root:
 #
-#   export COMPOSE_FILE=docker/cluster.yaml:docker/defaults-0.5.yaml
+#   export COMPOSE_FILE=docker/cluster.yaml
 #   docker compose up --build --detach
 #   docker compose exec node1 bitacora access add me admin
 #

@@ -11,9 +11,7 @@ replicas: 3
 # For topics that are too large for one node: how many nodes keep each key. With 0, every node keeps all keys.
 # A change from or to 0 can make some keys unavailable until the last pod is replaced. docs/CLUSTER.md has a way that avoids this.
 copies: 0
-# With copies: how partitions are given to nodes. Choose stable for a new release, because only then can `replicas` change while nodes run.
-placement: modulo
-# With stable: among how many pods the keys are divided. 0 means `replicas`. To grow, raise `replicas`. To shrink, first set `parts` to the
+# With copies: among how many pods the keys are divided. 0 means `replicas`. To grow, raise `replicas`. To shrink, first set `parts` to the
 # new number, wait for the restarts, and then lower `replicas`. The chart checks that order, but it cannot check "kubectl scale", or
 # "helm template", which Argo CD uses.
 parts: 0
@@ -39,7 +37,6 @@ secret: ""
 tlsSecret: ""
 
 # Options of "bitacora start" by the names of their variables (docs/CONFIGURATION.md), for example:
-#   BITACORA_DEFAULTS: "0.5"   # for every new installation (docs/UPGRADING.md)
 #   KAFKA_TOPIC: profiles,prices
 #   KAFKA_SASL_PASSWORD_FILE: /secrets/kafka-password
 options: {}
@@ -77,11 +74,6 @@ issuers: {}
 # names of the zones. Pods get the label topology.kubernetes.io/zone from Kubernetes 1.35 on; without it, nodes read from the leaders.
 rackFromZone: false
 
-# Let a new pod count as ready only when a first look-up, scan or indexed query works on every table. An upgrade then stops at
-# the first pod that cannot serve some table (docs/PRODUCTION.md#health). It needs an image of 0.4.0 or newer.
-# With false, the nodes decide: options.BITACORA_DEFAULTS makes them strict, unless options.BITACORA_STRICT_READINESS is false.
-strictReadiness: false
-
 # Port for clients of Redis (docs/REDIS.md), usually 6379. 0: none.
 redisPort: 0
 
@@ -115,12 +107,11 @@ podSecurityContext:
   runAsGroup: 1000
   fsGroup: 1000
 
-# Memory of each node. Keys and values may take up to three quarters of it, and less with BITACORA_DEFAULTS.
+# Memory of each node. The node divides it between tables, SQL and itself (docs/PRODUCTION.md#sizing).
 memory: 2Gi
 # Memory for a SQL process, such as 1Gi, and at least 768Mi. The container gets it on top of `memory`. Clients with different rights
-# take turns in one process, unless options.BITACORA_SQL_PROCESSES_MAX asks for more: each then adds this much. With this value and
-# no BITACORA_DEFAULTS, the chart sets MEMORY_MAX itself, whatever `envFrom` says. Without it, SQL gets only what `memory` leaves, which with 2Gi is too little
-# (docs/PRODUCTION.md#memory-for-sql).
+# take turns in one process, unless options.BITACORA_SQL_PROCESSES_MAX asks for more: each then adds this much. Without this value,
+# a node with about 2Gi or more reserves a part of `memory` for SQL (docs/PRODUCTION.md#memory-for-sql).
 sqlMemory: ""
 # Processors that each node is sure to get. It may use more.
 cpu: 500m

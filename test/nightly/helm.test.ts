@@ -102,15 +102,11 @@ describe('the Helm chart', function () {
     expect(JSON.stringify(all.objects)).to.include('{"name":"VALUE_BYTES_MAX","value":"16777216"}');
   });
 
-  it('asks for strict readiness only with strictReadiness', async () => {
-    for (const [values, path] of [
-      [{}, '/health/ready'],
-      [{ strictReadiness: true }, '/health/ready?strict=true'],
-    ] as const) {
-      const { objects } = await render({ brokers: 'kafka:9092', ...values });
-      const set = objects.find(({ kind }) => kind === 'StatefulSet');
-      expect(set).to.nested.include({ 'spec.template.spec.containers[0].readinessProbe.httpGet.path': path });
-    }
+  it('takes the values that --reuse-values brings from 0.6.0, unless they divide tables by modulo', async () => {
+    const reused = { strictReadiness: false, placement: 'modulo' };
+    expect(await podOf(reused)).to.deep.equal(await podOf({}));
+    expect(await podOf({ copies: 2, placement: 'stable' })).to.deep.equal(await podOf({ copies: 2 }));
+    expect(await failureOf(podOf({ ...reused, copies: 2 }))).to.include('only the placement stable');
   });
 
   it('gives a pod stopSeconds to stop, on top of BITACORA_DRAIN_MS', async () => {
@@ -330,34 +326,31 @@ describe('the Helm chart', function () {
     });
   });
 
-  it('refuses to change the total of SHARD while nodes run', async () => {
+  it('refuses an upgrade that would leave partitions without a node', async () => {
     // There is no cluster here, so a copy of the chart finds the running StatefulSet in its values.
     const from = join(folder, 'upgraded');
     await cp(chart, from, { recursive: true });
     const path = join(from, 'templates/_helpers.tpl');
     await writeFile(path, (await readFile(path, 'utf8')).replace(/lookup "apps\/v1"[^}]*/, '.Values.global.running '));
-    const upgrade = async (before: object, after: object, changes = {}): Promise<string> => {
+    const upgrade = async (before: object, after: object, changes = {}, labels = {}): Promise<string> => {
       const { spec } = find('StatefulSet', (await render({ brokers, ...before })).objects) as StatefulSet;
-      const values = { brokers, ...after, global: { running: { spec: { ...spec, ...changes } } } };
+      const values = { brokers, ...after, global: { running: { metadata: { labels }, spec: { ...spec, ...changes } } } };
       return render(values, { from }).then(({ notes }) => notes.match(/The nodes change .*/)?.[0] ?? 'none', String);
     };
-    expect(await upgrade({ copies: 2 }, { copies: 2, replicas: 6 })).to.include(
-      'running nodes from 3 parts to 6 parts',
-    );
     expect(await upgrade({}, { copies: 2 })).to.include('The nodes change from whole tables to 3 parts');
     expect(await upgrade({ copies: 2 }, {})).to.include('The nodes change from 3 parts to whole tables');
     expect(await upgrade({ copies: 2 }, { copies: 2, memory: '4Gi' })).to.equal('none');
     expect(await upgrade({}, { replicas: 6 })).to.equal('none');
     expect(await upgrade({ copies: 2 }, { copies: 2, replicas: 6 }, { replicas: 0 })).to.equal('none');
-    const stable = { copies: 2, placement: 'stable' };
+    const stable = { copies: 2 };
     const [four, leaving] = [
       { ...stable, replicas: 4 },
       { ...stable, replicas: 4, parts: 3 },
     ];
-    expect(await upgrade({ copies: 2 }, stable)).to.include('from the placement modulo to stable');
-    expect(await upgrade({ copies: 2 }, four)).to.include('First change only placement');
+    const older = { 'app.kubernetes.io/version': '0.5.0' };
+    expect(await upgrade(stable, stable, {}, older)).to.include('Install a second release');
+    expect(await upgrade({}, {}, {}, older)).to.equal('none');
     expect(await upgrade(stable, four)).to.equal('none');
-    expect(await upgrade(stable, { options: { BITACORA_PLACEMENT: 'modulo' } })).to.include('set placement instead');
     expect(await upgrade(four, stable)).to.include('First upgrade with replicas=4 and parts=3');
     expect(await upgrade(four, leaving)).to.equal('none');
     expect(await upgrade(leaving, stable)).to.equal('none');
@@ -387,27 +380,24 @@ describe('the Helm chart', function () {
 
   it('says in its notes if the memory has no room for SQL', async () => {
     const warns = async (values: object) => (await render({ brokers, ...values })).notes.includes('sql_disabled');
-    for (const memory of ['2Gi', '3839Mi']) expect(await warns({ sqlPort: 5432, memory }), memory).to.equal(true);
-    for (const memory of ['3840Mi', '4Gi', '1Ti']) {
+    for (const memory of ['1Gi', '1791Mi']) expect(await warns({ sqlPort: 5432, memory }), memory).to.equal(true);
+    for (const memory of ['1792Mi', '2Gi', '1Ti']) {
       expect(await warns({ sqlPort: 5432, memory }), memory).to.equal(false);
     }
-    expect(await warns({ sqlPort: 5432, options: { BITACORA_DEFAULTS: '0.5' } })).to.equal(false);
     expect(await warns({})).to.equal(false);
     expect(await warns({ sqlPort: 5432, sqlMemory: '1Gi' })).to.equal(false);
   });
 
-  it('adds sqlMemory to the container for each SQL process, and leaves the tables their share of memory', async () => {
+  it('adds sqlMemory to the container for each SQL process', async () => {
     const sizesOf = async (values: object): Promise<unknown[]> => {
       const [{ env, resources }] = (await podOf(values)).containers;
       const settings = env.filter(({ name }) => /MEMORY_MAX|PROCESSES/.test(name));
       return [resources.requests.memory, resources.limits.memory, ...settings.map(({ value }) => value)];
     };
     expect(await sizesOf({})).to.deep.equal(['2Gi', '2Gi']);
-    expect(await sizesOf({ sqlMemory: '1Gi' })).to.deep.equal(['3072Mi', '3072Mi', '1536MiB', '1024MiB', '1']);
-    const fitting = { sqlMemory: '1Gi', options: { BITACORA_DEFAULTS: '0.5' } };
-    expect(await sizesOf(fitting)).to.deep.equal(['3072Mi', '3072Mi', '1024MiB', '1']);
+    expect(await sizesOf({ sqlMemory: '1Gi' })).to.deep.equal(['3072Mi', '3072Mi', '1024MiB', '1']);
     const three = { memory: '4Gi', sqlMemory: '800Mi', options: { BITACORA_SQL_PROCESSES_MAX: 3 } };
-    expect(await sizesOf(three)).to.deep.equal(['6496Mi', '6496Mi', '3072MiB', '800MiB', '3']);
+    expect(await sizesOf(three)).to.deep.equal(['6496Mi', '6496Mi', '800MiB', '3']);
     expect(await failureOf(podOf({ sqlMemory: '767Mi' }))).to.include('set sqlMemory to 768Mi or more');
     expect(await failureOf(podOf({ sqlMemory: '1Gi', memory: '767Mi' }))).to.include('set memory to 768Mi or more');
     const twice = { sqlMemory: '1Gi', options: { BITACORA_SQL_MEMORY_MAX: '2GiB' } };

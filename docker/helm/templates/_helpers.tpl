@@ -41,53 +41,41 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{- end }}
 {{- end }}
 
-{{/* Not empty if the nodes divide the container's memory themselves. */}}
-{{- define "fitsMemory" -}}
-{{- $setting := dig "BITACORA_FIT_MEMORY" (not (empty .Values.options.BITACORA_DEFAULTS)) .Values.options -}}
-{{ if regexMatch "^(?i)(true|yes|on|1)$" (toString $setting) }}true{{ end }}
-{{- end }}
-
 {{/* "helm upgrade --reuse-values" from an earlier chart leaves newer values out, so templates must work without them. */}}
 {{- define "hasNetworkPolicy" -}}
 {{ if dig "enabled" true (.Values.networkPolicy | default dict) }}true{{ end }}
 {{- end }}
 
 {{/*
-Fails if the upgrade would leave partitions without a node while the pods restart. With the placement `stable`, pods may be added, and
-pods may be removed once the others no longer count on them. Other changes that earlier charts let through get a warning, which this
-template prints for NOTES.txt. `lookup` finds nothing in "helm template".
+Fails if the upgrade would leave partitions without a node while the pods restart. Pods may be added, and pods may be removed once
+the others no longer count on them. A change between whole tables and parts gets a warning, which this template prints for NOTES.txt.
+`lookup` finds nothing in "helm template".
 */}}
 {{- define "checkShards" }}
 {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
 {{- if and $running $running.spec.replicas }}
   {{- $was := 0 }}
-  {{- $rule := "modulo" }}
   {{- range $running.spec.template.spec.containers }}
     {{- range .env }}
       {{- if eq .name "SHARD" }}{{ $was = int (base .value) }}{{ end }}
-      {{- if eq .name "BITACORA_PLACEMENT" }}{{ $rule = .value }}{{ end }}
     {{- end }}
   {{- end }}
   {{- $total := ternary 0 (int (.Values.parts | default .Values.replicas)) (not .Values.copies) }}
-  {{- $newRule := .Values.placement | default "modulo" }}
+  {{- $version := dig "metadata" "labels" "app.kubernetes.io/version" .Chart.AppVersion $running }}
   {{- $before := ternary "whole tables" (printf "%d parts" $was) (eq $was 0) }}
   {{- $after := ternary "whole tables" (printf "%d parts" $total) (eq $total 0) }}
   {{- $status := $running.status | default dict }}
   {{- $isRestarting := ne (toString $status.currentRevision) (toString $status.updateRevision) }}
-  {{- if or (eq $was 0) (eq $total 0) }}
+  {{- if and $was (ne $version .Chart.AppVersion) (semverCompare "<0.7.0" $version) }}
+    {{- fail (printf "the running nodes of %s keep parts of tables, and do not answer newer nodes. Install a second release beside this one, and move the clients there (docs/UPGRADING.md). Or stop all nodes first: kubectl scale statefulset %s --namespace %s --replicas=0" $version .Release.Name .Release.Namespace) }}
+  {{- else if or (eq $was 0) (eq $total 0) }}
     {{- if ne $was $total }}
       {{- printf "The nodes change from %s to %s. Some keys may be unavailable until the last pod is replaced." $before $after }}
     {{- end }}
-  {{- else if and (eq $rule "stable") (eq $newRule "stable") }}
-    {{- if lt (int .Values.replicas) $was }}
-      {{- fail (printf "replicas would remove pods whose keys the others do not keep yet. First upgrade with replicas=%d and parts=%d, and wait until all pods have restarted" $was (int .Values.replicas)) }}
-    {{- else if and $isRestarting (lt (int .Values.replicas) (int $running.spec.replicas)) }}
-      {{- fail (printf "replicas would remove pods while the others still restart. Wait first: kubectl rollout status statefulset %s --namespace %s" .Release.Name .Release.Namespace) }}
-    {{- end }}
-  {{- else if ne $was $total }}
-    {{- fail (printf "replicas would change the running nodes from %s to %s, and keys would be unavailable meanwhile. First change only placement to stable (docs/CLUSTER.md). Or stop all nodes first: kubectl scale statefulset %s --namespace %s --replicas=0" $before $after .Release.Name .Release.Namespace) }}
-  {{- else if ne $rule $newRule }}
-    {{- printf "The nodes change from the placement %s to %s. Except on three nodes with two copies, some keys may be unavailable until the last pod is replaced." $rule $newRule }}
+  {{- else if lt (int .Values.replicas) $was }}
+    {{- fail (printf "replicas would remove pods whose keys the others do not keep yet. First upgrade with replicas=%d and parts=%d, and wait until all pods have restarted" $was (int .Values.replicas)) }}
+  {{- else if and $isRestarting (lt (int .Values.replicas) (int $running.spec.replicas)) }}
+    {{- fail (printf "replicas would remove pods while the others still restart. Wait first: kubectl rollout status statefulset %s --namespace %s" .Release.Name .Release.Namespace) }}
   {{- end }}
 {{- end }}
 {{- end }}

@@ -8,7 +8,7 @@
 {{- fail "set either rackFromZone or options.KAFKA_RACK, not both" }}
 {{- end }}
 {{- if hasKey .Values.options "MEMORY_MAX" }}
-{{- fail "remove options.MEMORY_MAX, and set memory: MEMORY_MAX is three quarters of that. To add memory for SQL, set sqlMemory. For another share, put MEMORY_MAX into a ConfigMap, and name that in envFrom (docs/PRODUCTION.md#kubernetes)" }}
+{{- fail "remove options.MEMORY_MAX, and set memory: the node derives MEMORY_MAX from that. To add memory for SQL, set sqlMemory. For another share, put MEMORY_MAX into a ConfigMap, and name that in envFrom (docs/PRODUCTION.md#kubernetes)" }}
 {{- end }}
 {{- with .Values.sqlMemory }}
 {{- if hasKey $.Values.options "BITACORA_SQL_MEMORY_MAX" }}
@@ -29,11 +29,11 @@
 {{- if gt (int .Values.parts) (int .Values.replicas) }}
 {{- fail "parts is more than replicas, so some keys would lack their nodes: set parts to 0, or raise replicas" }}
 {{- end }}
-{{- if and .Values.parts (not (and .Values.copies (eq (toString .Values.placement) "stable"))) }}
-{{- fail "parts needs copies and placement=stable" }}
+{{- if and .Values.parts (not .Values.copies) }}
+{{- fail "parts needs copies" }}
 {{- end }}
-{{- if hasKey (.Values.options | default dict) "BITACORA_PLACEMENT" }}
-{{- fail "remove BITACORA_PLACEMENT from options, and set placement instead" }}
+{{- if and .Values.copies (eq (toString .Values.placement) "modulo") }}
+{{- fail "only the placement stable is supported, and is the default. Remove placement, or set it to stable. Running nodes then keep other partitions: see the upgrade steps in CHANGELOG.md" }}
 {{- end }}
 {{- if gt (int .Values.copies) (int (.Values.parts | default .Values.replicas)) }}
 {{- fail "copies is more than replicas: a key cannot be kept by more nodes than there are" }}
@@ -146,10 +146,6 @@ spec:
               value: {{ . | quote }}
             {{- end }}
             {{- with .Values.sqlMemory }}
-            {{- if not (include "fitsMemory" $) }}
-            - name: MEMORY_MAX
-              value: {{ div (mul (include "mebibytes" $.Values.memory) 3) 4 }}MiB
-            {{- end }}
             - name: BITACORA_SQL_MEMORY_MAX
               value: {{ include "mebibytes" . }}MiB
             {{- if not (hasKey $.Values.options "BITACORA_SQL_PROCESSES_MAX") }}
@@ -168,10 +164,6 @@ spec:
               value: $(POD_NAME)/{{ .Values.parts | default .Values.replicas }}
             - name: REPLICAS
               value: {{ .Values.copies | quote }}
-            {{- if eq (toString .Values.placement) "stable" }}
-            - name: BITACORA_PLACEMENT
-              value: stable
-            {{- end }}
             {{- end }}
             {{- if .Values.strimzi.enabled }}
             - name: BROKER_LIST
@@ -215,7 +207,7 @@ spec:
             {{- end }}
           readinessProbe:
             httpGet:
-              path: /health/ready{{ if .Values.strictReadiness }}?strict=true{{ end }}
+              path: /health/ready
               port: http
               scheme: {{ ternary "HTTPS" "HTTP" (ne .Values.tlsSecret "") }}
             periodSeconds: 5
@@ -238,7 +230,7 @@ spec:
             requests:
               cpu: {{ .Values.cpu }}
               memory: {{ include "containerMemory" . }}
-            # Without sqlMemory, the node derives MEMORY_MAX from this limit.
+            # The node derives MEMORY_MAX from this limit.
             limits:
               memory: {{ include "containerMemory" . }}
           securityContext:
