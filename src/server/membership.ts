@@ -4,6 +4,7 @@ import { defaultClusterName, type Membership } from '../cluster/membership/membe
 import { StaticMembership } from '../cluster/membership/static-membership.ts';
 import { ZookeeperMembership } from '../cluster/membership/zookeeper/zookeeper-membership.ts';
 import type { KafkaClient } from '../kafka/client.ts';
+import { takesWrites } from '../node/table-settings.ts';
 import { membersSuffix } from '../runtime/access.ts';
 import type { Clock } from '../runtime/clock.ts';
 import { FatalError } from '../runtime/errors.ts';
@@ -43,8 +44,8 @@ export function membershipOf(
 }
 
 /**
- * Stops a node that has its tables from a file and no `clusterName`, if a cluster that is named after one of them is
- * running. That happens when nodes move from KAFKA_TOPIC to a file. Two clusters would then write one table, and a swap
+ * Stops a node that has its tables from a file and no `clusterName`, if a cluster that is named after a writable one
+ * is running. That happens when nodes move from KAFKA_TOPIC to a file. Two clusters would then write one table, and a swap
  * in one of them would not stop the writes of the other.
  */
 export function clusterNameCheck(
@@ -57,7 +58,7 @@ export function clusterNameCheck(
   const stopping = new AbortController();
   const check = async (): Promise<void> => {
     if (!config.hasTablesFromFile || (config.clusterName ?? config.peers ?? config.zookeeperHost) !== undefined) return;
-    const names = new Set(config.tables.flatMap(({ name, topic }) => [name, topic]));
+    const names = new Set(config.tables.filter(takesWrites).flatMap(({ name, topic }) => [name, topic]));
     names.delete(defaultClusterName);
     const name = await findCluster({ kafka, names, secret: config.clusterSecret, clock, logger }, stopping.signal);
     if (name === undefined) return;

@@ -334,7 +334,11 @@ describe('the Helm chart', function () {
     await writeFile(path, (await readFile(path, 'utf8')).replace(/lookup "apps\/v1"[^}]*/, '.Values.global.running '));
     const upgrade = async (before: object, after: object, changes = {}, labels = {}): Promise<string> => {
       const { spec } = find('StatefulSet', (await render({ brokers, ...before })).objects) as StatefulSet;
-      const values = { brokers, ...after, global: { running: { metadata: { labels }, spec: { ...spec, ...changes } } } };
+      const values = {
+        brokers,
+        ...after,
+        global: { running: { metadata: { labels }, spec: { ...spec, ...changes } } },
+      };
       return render(values, { from }).then(({ notes }) => notes.match(/The nodes change .*/)?.[0] ?? 'none', String);
     };
     expect(await upgrade({}, { copies: 2 })).to.include('The nodes change from whole tables to 3 parts');

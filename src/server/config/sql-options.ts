@@ -28,13 +28,13 @@ export const sqlOptions = {
     env: 'BITACORA_SQL_MEMORY_MAX',
     type: byteSize(processBytesMin),
     defaultNote:
-      'a quarter of the machine or container divided by BITACORA_SQL_PROCESSES_MAX, or 1 GiB if that is more. In a container, it is at most what MEMORY_MAX and 192 MiB leave',
+      'a quarter of the machine or container divided by BITACORA_SQL_PROCESSES_MAX, or 1 GiB if that is more. It is less if that does not fit, but at least 768 MiB',
     help: 'Memory for each process that runs SQL, with its copies of tables. It is not a part of MEMORY_MAX. A container must have room for both.',
   },
   sqlProcessesMax: {
     env: 'BITACORA_SQL_PROCESSES_MAX',
     type: integer(0, 64),
-    defaultNote: String(usualSqlProcesses),
+    defaultNote: `as many as fit into half of the free memory, or into what MEMORY_MAX leaves, and at most ${usualSqlProcesses}`,
     help: 'How many processes may run SQL. Clients that may read the same rows share one. 0 turns SQL off.',
   },
   sqlIdleMs: {

@@ -86,8 +86,10 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
     const unnamed = await withFile(file);
     await old.until(async () => unnamed.output.includes('clusterName: h'));
     expect(await unnamed.stop()).to.equal(1);
+    const reader = await (await withFile({ ...file, readOnly: true })).ready();
     const named = await withFile({ ...file, clusterName: 'h' });
     await meet(old, named);
+    expect(await reader.stop()).to.equal(0);
 
     await Promise.all([old.stop(), named.stop()]);
     const renamed = await withFile(file);
