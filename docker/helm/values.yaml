@@ -2,7 +2,7 @@
 # such texts in quotes. The chart refuses long numbers, and doubtful values in `views` and `issuers`. The notes of "helm install" list the rest.
 
 # The image of the nodes. In a clone, build it with docker/Dockerfile, and push it to a registry that your cluster can read.
-image: bitacora:0.6.0
+image: bitacora:0.7.0
 # Secret with the login to this registry.
 imagePullSecret: ""
 
