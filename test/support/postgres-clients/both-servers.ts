@@ -25,7 +25,7 @@ export class BothServers {
     const kafka = await sharedKafka(context);
     this.kafka = kafka;
     this.real = await orSkip(context, Postgres.launch());
-    await this.real.sql(`${createOrders} create table loose (_key text constraint "loose~pkey" primary key, _version text, _timestamp timestamptz);
+    await this.real.sql(`${createOrders} create table loose (_key text constraint "loose~pkey" primary key, _version text, _timestamp timestamptz, _unfit json);
       alter database postgres set timezone = 'UTC'`);
     for (const topic of Object.values(topics)) {
       await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact' } });

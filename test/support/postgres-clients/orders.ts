@@ -61,5 +61,5 @@ const rows = orders.map((order) => {
 });
 
 export const createOrders = `create table orders (id integer, customer text, amount numeric(10,2), placed timestamptz, paid boolean, due date,
-    ref uuid, big bigint, weight double precision, details json, _key text constraint "orders~pkey" primary key, _version text, _timestamp timestamptz);
+    ref uuid, big bigint, weight double precision, details json, _key text constraint "orders~pkey" primary key, _version text, _timestamp timestamptz, _unfit json);
   insert into orders select * from json_populate_recordset(null::orders, $$${JSON.stringify(rows)}$$);`;
