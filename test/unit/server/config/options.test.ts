@@ -2,7 +2,6 @@ import { expect } from 'chai';
 import { brokerOptions } from '../../../../src/broker/options.ts';
 import { commands } from '../../../../src/cli/commands.ts';
 import { commandHelp } from '../../../../src/cli/help.ts';
-import { defaultSets } from '../../../../src/runtime/options/defaults.ts';
 import type { Option } from '../../../../src/runtime/options/option-types.ts';
 import { flagOf } from '../../../../src/runtime/options/read-options.ts';
 import { foreignHint, prefixed } from '../../../../src/runtime/options/variable-names.ts';
@@ -10,7 +9,10 @@ import { options } from '../../../../src/server/config/options.ts';
 import { configurationPage, shortLabel, withoutPointer } from '../../../../tools/configuration-page.ts';
 import { complaintOf, configOf, valuesOf } from '../../../support/nodes/arguments.ts';
 
-type OptionName = keyof typeof options;
+/** defaults.test.ts has the options that the manual leaves out. */
+type OptionName = {
+  [Name in keyof typeof options]: (typeof options)[Name] extends { isUnlisted: true } ? never : Name;
+}[keyof typeof options];
 
 /** For each option a value other than its default, and what it becomes; then values that it must not take. */
 const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: readonly string[] }>> = {
@@ -25,11 +27,10 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   clusterName: { text: 'shop', value: 'shop', bad: ['a,b', '..'] },
   brokerPort: { text: '65535', value: 65_535, bad: ['0', '65536', 'kafka'] },
   dataDir: { text: '/var/lib/bitacora', value: '/var/lib/bitacora', bad: [] },
-  brokerFlush: { text: 'acks-all', value: 'acks-all', bad: ['always', 'fsync', 'no'] },
+  brokerFlush: { text: 'interval', value: 'interval', bad: ['always', 'fsync', 'no'] },
   acceptDataLoss: { text: 'true', value: true, bad: ['yes please'] },
   allowRetention: { text: 'true', value: true, bad: ['7d'] },
   keepPast: { text: '7d', value: 604_800_000, bad: ['true', '-1', 'forever'] },
-  strictColumns: { text: 'true', value: true, bad: ['strict'] },
   newestSchema: { text: 'true', value: true, bad: ['newest'] },
   rows: { text: 'records', value: 'records', bad: ['events'] },
   since: { text: '24h', value: 86_400_000, bad: ['24', 'yesterday'] },
@@ -74,7 +75,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   redisSplitTransactions: { text: 'true', value: true, bad: ['some'] },
   redisTransactionMaxMs: { text: '5000', value: 5_000, bad: ['0', 'long'] },
   redisPrefixes: { text: 'true', value: true, bad: ['some'] },
-  redisAtomicMset: { text: 'true', value: true, bad: ['some'] },
+  redisAtomicMset: { text: 'false', value: false, bad: ['some'] },
   redisAllowFlush: { text: 'true', value: true, bad: ['some'] },
   sqlPort: { text: '5432', value: 5_432, bad: ['0', 'on'] },
   sqlTimeoutMs: { text: '30000', value: 30_000, bad: ['0', 'long'] },
@@ -83,7 +84,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   logThreads: { text: '3', value: 3, bad: ['65'] },
   logBytesPerSecond: { text: '1048576', value: 1_048_576, bad: ['0'] },
   sqlProcessesMax: { text: '0', value: 0, bad: ['65', '-1'] },
-  sqlRecords: { text: 'complete', value: 'complete', bad: ['all'] },
+  sqlRecords: { text: 'memory', value: 'memory', bad: ['all'] },
   sqlIdleMs: { text: '60000', value: 60_000, bad: ['0'] },
   apiTlsCertFile: { text: '', value: undefined, bad: [] },
   apiTlsKeyFile: { text: '', value: undefined, bad: [] },
@@ -108,21 +109,15 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   },
   peers: { text: 'a:1,b:2', value: ['a:1', 'b:2'], bad: ['a', 'a:1,', 'http://a:1', 'a:1/x'] },
   createTopic: { text: 'true', value: true, bad: ['always'] },
-  defaults: { text: '0.5', value: defaultSets['0.5'], bad: ['0.6', '0.5.0', 'true', 'constructor'] },
-  fitMemory: { text: 'true', value: true, bad: ['auto'] },
-  strictClusterName: { text: 'true', value: true, bad: ['strict'] },
-  strictReadiness: { text: 'true', value: true, bad: ['strict'] },
   readyFromSnapshot: { text: 'true', value: true, bad: ['only'] },
   readOnly: { text: 'true', value: true, bad: ['10'] },
-  placement: { text: 'stable', value: 'stable', bad: ['random'] },
   shard: {
     text: 'bitacora-eu-2/12',
     value: { index: 2, total: 12 },
-    bad: ['3/3', '1', '1/', '/3', '-1/3/3', '1/0', '1 /3', 'bitacora/3', '1.5/3'],
+    bad: ['1', '1/', '/3', '-1/3/3', '1/0', '1 /3', 'bitacora/3', '1.5/3'],
   },
   replicas: { text: '3', value: 3, bad: ['0', '1001', 'all'] },
   missLookup: { text: 'behind', value: 'behind', bad: ['all', 'yes', 'false'] },
-  strictAtomicReads: { text: 'true', value: true, bad: ['strict'] },
   peerTimeoutMs: { text: '60000', value: 60_000, bad: ['9', '60001', '61s'] },
   partitioner: { text: 'crc32', value: 'crc32', bad: ['crc', 'random', 'murmur2_random'] },
   valueFormat: {
@@ -197,7 +192,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   logLevel: { text: 'trace', value: 'trace', bad: ['information', 'warning', 'off'] },
 };
 
-const table = Object.entries(options) as [OptionName, Option & { env: string }][];
+const table = Object.entries<Option>(options).filter(([, option]) => !option.isUnlisted) as [OptionName, Option & { env: string }][];
 const withText = table.filter(([name]) => samples[name].text !== '');
 
 describe('an option', () => {
