@@ -44,7 +44,8 @@ describe('access control', () => {
       it(`holds for ${request}`, async () => {
         const { query, body } = routes[path]![method as 'GET']!;
         const groups = '{"several":[{"topic":"-/test","partition":0,"timeoutMs":1,"groups":[]}]}';
-        const question = '{"topic":"-/test","partitions":[0],"level":"local","keys":["aw=="],"withValues":true}';
+        const question =
+          '{"topic":"-/test","partitions":[0],"level":"local","keys":["aw=="],"withValues":true,"timeoutMs":1000}';
         // The table is unknown, or the stream would not end.
         const queries = '{"queries":{"a":{"table":"other"}}}';
         const bodies = {

@@ -211,6 +211,10 @@ describe('the agreement of owners', () => {
       const partition = hasOld ? partitioners.fnv1a(bytes(moving), 2) : partitioners.murmur2(bytes(moving), 3);
       for (const written of [await put(), await put()]) expect(written).to.include({ applied: true, partition });
       expect(await refused).to.match(/^log_rejected: Nothing was written.* ACLs Create, Describe, Read and Write on/);
+      await putIn(node.table, bytes(moving), bytes('2'), { wait: 'applied', expiresAtMs: 1 });
+      expect(await node.table.writes.removeExpired([bytes(moving)])).to.equal(true);
+      expect((await node.table.read(bytes(moving))).found).to.equal(undefined);
+      expect(await put()).to.include({ applied: true });
       expect([ours().length, topic.epochs.size]).to.deep.equal([Number(hasOld), 0]);
     });
   }
