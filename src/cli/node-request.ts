@@ -114,11 +114,6 @@ function httpOf({ node, table, token }: ValuesOf<typeof nodeFlags>, request: Nod
   return [`${node}${page}?${parameters.join('&')}`, { ...init, headers: allHeaders }] as const;
 }
 
-/** Returns the error for a node that is too old to have the feature `lacking`. */
-export function olderNode({ node }: { readonly node: string }, lacking: string, cause: NodeError): NodeError {
-  return new NodeError(`${node} is of an older version, which has no ${lacking}. Upgrade it`, { status: 404, cause });
-}
-
 export function percentEncoded(value: string | Uint8Array): string {
   return Buffer.from(value as string)
     .toString('hex')

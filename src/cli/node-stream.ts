@@ -9,7 +9,6 @@ const retryFirstMs = 200;
 const retryCapMs = 5_000;
 
 export interface StreamEvents {
-  opened?(response: Response): void;
   /** Is called when the connection breaks. Failed attempts to reconnect do not call it again. */
   lost(): void | Promise<void>;
 }
@@ -46,7 +45,6 @@ export class NodeStream {
         const response = await openResponse(this.#flags, { ...request(), signal });
         this.#hasConnected = true;
         isLost = false;
-        this.#events.opened?.(response);
         for await (const lines of linesOf(response)) {
           silence.refresh();
           backoff.reset();

@@ -78,7 +78,7 @@ export interface Codec {
   rowTypes?(): readonly RowType[];
   /**
    * The text to add to the names of saved indexes and kept rows, so that those of releases that decoded the schema
-   * otherwise are not used. Nodes must not compare it, because both releases serve a cluster during an upgrade.
+   * otherwise are not used.
    */
   readonly savedMarker?: string;
   /**

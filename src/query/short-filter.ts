@@ -44,7 +44,7 @@ type Refusal = (condition: string, why: string) => Error;
 type Adjust = (field: string, json: string) => string;
 const unadjusted: Adjust = (_, json) => json;
 
-/** Splits a filter from an older console's URL into conditions. */
+/** Splits the parameter `filter` of a saved link to the console into conditions. */
 export function splitConditions(text: string) {
   if (text.trimStart().startsWith('{')) return [text];
   return (text.match(word) ?? []).filter((each) => each.toLowerCase() !== 'and');
@@ -59,7 +59,7 @@ export function splitFields(text: string): string[] {
 /**
  * The filter as JSON in which numbers keep their digits. All conditions must hold.
  * @param refusal makes the error to throw
- * @param isNowText whether `now` is text, as in the links that an older console has saved
+ * @param isNowText whether `now` is text, as in the parameter `filter` of a saved link to the console
  */
 export function filterOf(conditions: readonly string[], refusal: Refusal, isNowText = false) {
   const filters = conditions.map((each) =>
@@ -168,7 +168,7 @@ export function withFixedTimes(text: string, fix: (relative: string) => string) 
   return fixed;
 }
 
-/** Converts a filter from an older console's URL to today's syntax. */
+/** Converts the parameter `filter` of a saved link to the console into the syntax of the filter bar. */
 export function translated(old: string) {
   const conditions = splitConditions(old);
   const attempt = (parse: (refusal: Refusal) => string) => {

@@ -113,11 +113,6 @@ export const errorTable = {
     title: 'The request’s position or topic id does not belong to the table’s topic',
     cure: "Continue with the positions in this response's `Bitacora-Position` and its `Bitacora-Topic-Id`, or start a new session. Begin a scan or a query again without `after`.",
   },
-  node_required: {
-    status: 409,
-    title: 'Only a node can write to this table; nothing was written',
-    cure: 'Only from [`openTable`](../EMBED.md) of release 0.1.0: upgrade it, or write through a node, with [`connect`](../CLIENTS.md#typescript-client).',
-  },
   value_not_json: {
     status: 409,
     title: 'The stored value is not JSON, so a patch cannot change it',

@@ -56,7 +56,7 @@ export interface AgeBound {
  * - `local`: the read uses this node's memory as it is.
  * - `session`: the read is at least as new as the positions that the client has seen.
  * - `linearizable`: the read includes everything that was in the topic when the request came. With a `bound`, it may
- *   lack the records of the last `maxStaleMs`. Code that knows no bounds, as in older nodes, so errs on the safe side.
+ *   lack the records of the last `maxStaleMs`. Code that ignores the bound thus errs on the safe side.
  *
  * Every wait of the read ends at `deadline`. `signal` stops a running query when the client has left. If `deadline` is
  * given, its own signal is used instead.

@@ -17,7 +17,7 @@ export interface Partitioning {
   readonly fits: Readonly<Partial<Record<PartitionerName, number>>>;
   /** The number of keys that have records in several partitions. */
   readonly splitKeys: number;
-  /** Set if no known partitioner explains where the keys lie. Nodes before 0.5.0 do not report it. */
+  /** Set if no known partitioner explains where the keys lie. */
   readonly fitsNone?: boolean;
 }
 

@@ -139,8 +139,7 @@ function keepingRows(format: TableFormat, keep: Keeper, kind: TableKind): TableK
   const types = typeList === undefined ? '' : `, types=${JSON.stringify(Object.entries(typeList).sort())}`;
   // Older releases decoded these formats differently: they stored Debezium's placeholders for unavailable columns as
   // values, and some of Connect's Avro decimals as base64. Their snapshots must be rejected. So the version marker
-  // "(columns 2)" is added below to the settings that a snapshot must match. The marker is not added to `kept`, the
-  // settings that peers compare.
+  // "(columns 2)" is added below to the settings that a snapshot must match.
   const hasColumns = valueFormat === 'debezium' || (valueFormat === 'connect' && keep.source.schemas !== undefined);
   const marker = hasColumns ? ' (columns 2)' : (keep.source.savedMarker ?? '');
   return {

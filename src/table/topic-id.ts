@@ -29,7 +29,7 @@ function hashOf(text: string): string {
 
 /**
  * Whether two ids from one Kafka cluster prove that the topic was recreated. A missing id or a stand-in proves nothing,
- * because a node may be of an older release, or may have opened the topic before Kafka had ids.
+ * because a node may have opened the topic before Kafka had ids.
  */
 export function provesRecreation(a: string | undefined, b: string | undefined): boolean {
   return a !== b && [a, b].every((id) => id !== undefined && !id.startsWith(standIn));

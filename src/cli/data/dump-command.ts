@@ -6,7 +6,7 @@ import type { ValuesOf } from '../../runtime/options/read-options.ts';
 import { UsageError } from '../../runtime/options/read-options.ts';
 import { isContentType } from '../../table/write/write-checks.ts';
 import { zoneFlag } from '../moments.ts';
-import { askNode, NodeError, nodeFlags, olderNode, type SameTopic } from '../node-request.ts';
+import { askNode, NodeError, nodeFlags, type SameTopic } from '../node-request.ts';
 import { plainCommand } from '../plain-command.ts';
 import { escaped } from '../print/escapes.ts';
 import { nodeFilterOf } from './query/zoned.ts';
@@ -76,7 +76,6 @@ async function* entryPages(flags: DumpFlags, note: (line: string) => void): Asyn
   ) as TablesJson;
   const own = tables.find((each) => each.table === (flags.table ?? each.table));
   const format = own?.format.value;
-  // Nodes of earlier releases refuse the parameter, so it is sent only where it makes a difference.
   const asWritten = own?.newestSchema && own.keep === undefined ? 'true' : undefined;
   if (own?.newestSchema && asWritten === undefined) {
     note('The table keeps only rows, so the dump has the defaults and alias names that "newestSchema" has added.');
@@ -129,9 +128,6 @@ async function scanPage(
   try {
     return await askNode(flags, { path: '/scan', query, headers, sameTopic });
   } catch (error) {
-    if (error instanceof NodeError && error.code === 'parameter_unknown') {
-      throw olderNode(flags, 'dump with --where', error);
-    }
     if (!(error instanceof NodeError) || error.code !== 'position_unknown') throw error;
     const message =
       'the table changed to another topic, or its topic lost records, so the dump is incomplete: run it again';

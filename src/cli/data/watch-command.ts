@@ -69,20 +69,13 @@ async function* followKeys(
   stop: AbortSignal,
 ): AsyncGenerator<string, void> {
   const stream = new NodeStream(flags, stop, {
-    opened: ({ headers }) => {
-      const shard = headers.get('bitacora-shard');
-      if (shard !== null) {
-        note(`bitacora: the node keeps only part ${shard} of the table; changes to other keys are not shown`);
-      }
-    },
     lost: () => note(`bitacora: lost the connection to ${flags.node}; reconnecting`),
   });
   let position: string | undefined;
   let initial = 'false';
-  let parts: 'all' | undefined = 'all';
   const request = () => ({
     path: '/watch',
-    query: { ...watched, initial, parts },
+    query: { ...watched, initial, parts: 'all' },
     headers: position === undefined ? {} : { 'last-event-id': position },
   });
   while (!stop.aborted) {
@@ -94,12 +87,6 @@ async function* followKeys(
         position = id;
       }
     } catch (error) {
-      // Retries without `parts` if it is refused. Nodes before 0.6.0 lack it, and it needs Kafka 2.8 or later.
-      const lacksParts = error instanceof NodeError && /^(parameter_\w+|watch_partial)$/.test(error.code ?? '');
-      if (lacksParts && parts !== undefined) {
-        parts = undefined;
-        continue;
-      }
       if (!(error instanceof NodeError) || error.code !== 'position_gone' || position === undefined) throw error;
     }
     if (stop.aborted) return;

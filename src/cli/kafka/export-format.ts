@@ -20,7 +20,7 @@ export interface ExportHeader {
   readonly topic: string;
   readonly partitions: number;
   readonly settings: Readonly<Record<string, string>>;
-  /** This is set if the export was made with --accept-gaps. Earlier releases ignore it. */
+  /** This is set if the export was made with --accept-gaps. */
   readonly acceptsGaps?: true;
 }
 

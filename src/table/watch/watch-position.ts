@@ -107,8 +107,7 @@ const emptyKey = '-';
 
 /**
  * Formats a position as text that is short enough for an HTTP header: fields separated by `~`, with numbers in base 36.
- * The partitions' first offsets (`starts`) are appended to the field with the time, so that nodes of older releases can
- * still parse the text. Those nodes do not know `starts`, and ignore extra numbers in that field.
+ * The partitions' first offsets (`starts`) are appended to the field with the time.
  */
 export function formatWatchPosition(position: WatchPosition): string {
   const { topic, timeMs, seen, starts, aged, walk, parts, ahead } = position;

@@ -316,16 +316,16 @@ describe(`bitacora load with ${kafkaName}`, function () {
       expect((await rawRecords(kafka, tables.avro))[0]!.value!.toString('hex')).to.equal('0000000007046b3000');
     });
 
-    for (const isOlder of [false, true]) {
-      const what = isOlder ? 'a batch for a node that takes only JSON' : 'a batch';
+    for (const isFiltered of [false, true]) {
+      const what = isFiltered ? 'a batch for a proxy that takes only JSON' : 'a batch';
       it(`repeats ${what} if its response is lost, and does not call it failed if it has to give up`, async () => {
         let types: string[] = [];
         let refusesRepeats = false;
         const proxy = createServer(async (request, response) => {
           const body = request.method === 'POST' ? await text(request) : null;
           const type = request.headers['content-type'] ?? '';
-          if (isOlder && type === packedRowsType) {
-            return void response.writeHead(415).end('{"code":"content_type_unsupported","detail":"Send JSON."}');
+          if (isFiltered && type === packedRowsType) {
+            return void response.writeHead(415).end('Send JSON.');
           }
           const isWrite = type === packedRowsType || body?.startsWith('{"writes"');
           if (isWrite && types.push(type) === 2 && refusesRepeats) {
@@ -341,7 +341,7 @@ describe(`bitacora load with ${kafkaName}`, function () {
           const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
           const argv = ['--key', 'id', '--table', tables.flaky, '--node', url];
           expect((await load(lines(numbered(3)), argv)).code).to.equal(0);
-          expect(types).to.deep.equal([isOlder ? 'application/json' : packedRowsType, 'application/json']);
+          expect(types).to.deep.equal([isFiltered ? 'application/json' : packedRowsType, 'application/json']);
           types = [];
           refusesRepeats = true;
           const { code, said } = await load(lines(numbered(3)), argv);

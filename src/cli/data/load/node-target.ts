@@ -4,7 +4,7 @@ import { FatalError } from '../../../runtime/errors.ts';
 import { suggestion, type ValuesOf } from '../../../runtime/options/read-options.ts';
 import { askNode, NodeError, type nodeFlags } from '../../node-request.ts';
 import type { RowBlock } from '../row-files/row-block.ts';
-import { passingCodes, patiently } from './retries.ts';
+import { patiently } from './retries.ts';
 import { type Entry, entriesMax, type Failure, type LoadTarget } from './target.ts';
 
 type NodeFlags = ValuesOf<typeof nodeFlags> & { readonly ttl?: number | undefined };
@@ -131,10 +131,9 @@ export class NodeTarget implements LoadTarget {
     try {
       return (JSON.parse(await this.#batch(body, packedRowsType)) as PackedRowsAnswer).failed;
     } catch (error) {
-      const isRefused = error instanceof NodeError && error.status < 500 && !passingCodes.has(error.code ?? '');
-      if (!isRefused) return failuresOf(error, length);
-      // Falls back to JSON, because a node before 0.6.0 or a proxy may take nothing else. If the refusal had another
-      // cause, the JSON request will meet it again.
+      // Only a proxy refuses without a code. A firewall may take no other content type than JSON.
+      const isRefusedByProxy = error instanceof NodeError && error.status < 500 && error.code === undefined;
+      if (!isRefusedByProxy) return failuresOf(error, length);
       this.#takesBlocks = false;
       return undefined;
     }
@@ -159,12 +158,11 @@ export class NodeTarget implements LoadTarget {
 
   async #findFormats(): Promise<void> {
     const { key, value } = this.#format;
-    // Returns whether an error means that the test text `probe` does not fit the table's format. Two errors mean
-    // something else: `access_denied` comes if the client may write but not read, and `parameter_unknown` comes from
-    // release 0.1.0, which has no dry run.
+    // Returns whether an error means that the test text `probe` does not fit the table's format. The error
+    // `access_denied` means something else: the client may write but not read.
     const isRefused = (error: unknown): boolean => {
       if (!(error instanceof NodeError) || error.code === undefined) throw error;
-      return error.code !== 'access_denied' && error.code !== 'parameter_unknown';
+      return error.code !== 'access_denied';
     };
     if (key !== 'string' && key !== 'bytes') {
       this.hasKeyFormat = await this.#askKeyIds([probe]).then(([id]) => key !== 'auto' || id !== probe, isRefused);
