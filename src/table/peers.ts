@@ -235,7 +235,7 @@ export interface HeldMatches {
   readonly count: number | undefined;
   /** The intermediate state of each group (see `QueryGroups.stateOf`), for the sender to merge. */
   readonly groups?: readonly string[] | undefined;
-  /** The kinds of values that the holder's grouping skipped (`QueryGroups.passedOver`). The sender makes hints of them. */
+  /** The kinds of values that the holder's grouping skipped (`QueryGroups.passedOver`), for the sender's hints. */
   readonly passedOver?: readonly (readonly string[])[] | undefined;
   readonly index: string | undefined;
   readonly examined: number;

@@ -6,6 +6,7 @@ import { nodeConfig } from '../../../src/server/config/config.ts';
 import { readWithFile } from '../../../src/server/config/config-file.ts';
 import { options } from '../../../src/server/config/options.ts';
 import { createNode, type Node } from '../../../src/server/node.ts';
+import { Shard } from '../../../src/table/placement.ts';
 import { countingClock } from '../fakes/counted-work.ts';
 import type { TestIssuer } from '../fakes/issuer.ts';
 import { readableBytesOf } from '../judges/snapshot-bytes.ts';
@@ -122,7 +123,7 @@ export class Cluster {
 
   keeps(number: number, partition: number): boolean {
     const { shard, size } = this.#options;
-    return !shard || partition % size === number % size;
+    return !shard || new Shard(number % size, size, 1).holds(partition);
   }
 
   httpPort(number: number): number {

@@ -94,6 +94,7 @@ describe("the console's page Rows, without a browser,", () => {
     let refusal: object = {
       code: 'query_too_slow',
       detail: 'Its columns are being built, and that goes on.',
+      buildingColumns: true,
     };
     tab.respond = (path, body) =>
       path === '/rpc/query' && body.includes('"by"') ? Response.json(refusal, { status: 422 }) : undefined;

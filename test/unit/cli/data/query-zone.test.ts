@@ -54,10 +54,10 @@ describe('bitacora query, with a scripted node', () => {
   });
 
   it('asks again while the node builds columns, but not after another slow query', async () => {
-    const slow = (detail: string): [number, object] => [422, { code: 'query_too_slow', detail }];
-    responses = [slow('Its columns are being built, and that goes on.')];
+    const slow = (facts = {}): [number, object] => [422, { code: 'query_too_slow', detail: 'Too slow.', ...facts }];
+    responses = [slow({ buildingColumns: true })];
     expect(await query('--count')).to.deep.include({ code: 0, stdout: Buffer.from('1\n') });
-    responses = [slow('Add an index.')];
+    responses = [slow()];
     expect([(await query('--count')).code, filters.length]).to.deep.equal([3, 3]);
   });
 });

@@ -124,7 +124,13 @@ describe('a key that is not in memory', () => {
     await behind();
     peer.onRequest = ({ socket, target }) => void socket.write(value(target.slice(-1), { position: 3 }));
     const keys = [...'abcdefgh'];
-    expect(await Promise.all(keys.map(read))).to.deep.equal(keys.map((key) => `${key}@3 from peer`));
+    const reads: Promise<unknown>[] = [];
+    // Keys of one turn would share a request, which this peer cannot answer.
+    for (const key of keys) {
+      reads.push(read(key));
+      await new Promise(setImmediate);
+    }
+    expect(await Promise.all(reads)).to.deep.equal(keys.map((key) => `${key}@3 from peer`));
   });
 
   it('is never put into the store', async () => {
