@@ -45,10 +45,12 @@ export class Broker {
   readonly listeners: readonly Listener[];
   /** The logins of clients, or undefined if there is no access file. */
   readonly logins: BrokerAccess['logins'];
+  readonly accessList: BrokerAccess['file'];
   readonly #stop: () => Promise<void>;
 
-  private constructor(listeners: readonly Listener[], { logins }: BrokerAccess, stop: () => Promise<void>) {
+  private constructor(listeners: readonly Listener[], { logins, file }: BrokerAccess, stop: () => Promise<void>) {
     this.logins = logins;
+    this.accessList = file;
     this.listeners = listeners;
     this.#stop = stop;
   }
@@ -95,6 +97,7 @@ export class Broker {
       const access = new BrokerAccess({
         path: options.accessFile,
         issuers: options.issuers,
+        guards: options.guards,
         folder,
         topicsInUse: {
           byGroup: (groupId) => groups.topicsOf(groupId),

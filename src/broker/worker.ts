@@ -47,8 +47,12 @@ port.on('message', (message: ToWorker) => {
   if (message.kind === 'start') broker = start(message.data);
   // Changing the JWT issuers reads their key files. That should succeed, because the node has just read them. If it
   // fails, this thread ends and is restarted.
-  else if (message.kind === 'issuers') void broker.then((started) => started?.logins?.changeIssuers(message.issuers));
-  else if (message.kind === 'metrics') {
+  else if (message.kind === 'access') {
+    void broker.then((started) => {
+      started?.logins?.changeIssuers(message.issuers);
+      started?.accessList?.changeGuards(message.guards);
+    });
+  } else if (message.kind === 'metrics') {
     metrics.text().then(
       (text) => tell({ kind: 'metrics', id: message.id, text }),
       (error: unknown) => tell({ kind: 'metrics', id: message.id, text: `# ${String(error)}\n` }),

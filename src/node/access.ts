@@ -1,5 +1,5 @@
 import { isSigned } from '../cluster/signature.ts';
-import { AccessList, type Entry, type Right, seesStatus } from '../runtime/access.ts';
+import { AccessList, type AccessListOptions, type Entry, type Right, seesStatus } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import { Logins, type LoginsOptions, type Token } from '../runtime/logins/logins.ts';
@@ -10,7 +10,7 @@ import type { ClientTables, Need, Tables } from './tables.ts';
  * Says where the clients and their rights come from: an access file, or a single client whose token is accepted with
  * any user name.
  */
-type Entries = { readonly path: string } | { readonly only: Entry };
+type Entries = Pick<AccessListOptions, 'path' | 'guards'> | { readonly only: Entry };
 
 export type AccessOptions = Entries & NodeParts;
 
@@ -65,7 +65,7 @@ export class Access implements Service {
   readonly #options: AccessOptions;
   readonly logins: Logins;
   /** The access file, if the clients come from one. */
-  readonly file: Pick<AccessList, 'entries'> | undefined;
+  readonly file: Pick<AccessList, 'entries' | 'check' | 'changeGuards'> | undefined;
   readonly #limits: UserLimits;
 
   /** Throws a `FatalError` if the file cannot be used. */

@@ -1,4 +1,6 @@
-import { type Includable, planIncludes, Relations } from '../query/include-plan.ts';
+import { parseIncludes } from '../query/include.ts';
+import { type Includable, type PlannedInclude, planIncludes, Relations } from '../query/include-plan.ts';
+import type { ViewSettings } from '../query/named-view.ts';
 import { BitacoraError, FatalError } from '../runtime/errors.ts';
 import { nameSuggestion } from '../runtime/options/file-options.ts';
 import type { TableSettings } from './table-settings.ts';
@@ -12,6 +14,18 @@ export function includableOf(settings: TableSettings, relations: Relations): Inc
     hasRecords: rows === 'records',
     indexes: () => indexes,
   };
+}
+
+/** Plans all relations that a view of this table lists. Throws a `BitacoraError` for one that cannot be used. */
+export function includesOf(
+  { relations }: ViewSettings,
+  table: string,
+  byName: ReadonlyMap<string, TableSettings>,
+): readonly PlannedInclude<Includable>[] {
+  if (relations.length === 0) return [];
+  const find = (name: string): Includable =>
+    includableOf(byName.get(name)!, new Relations(byName.get(name)!.relations));
+  return planIncludes(parseIncludes(JSON.stringify(relations)), find(table), find);
 }
 
 /**

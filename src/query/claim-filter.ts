@@ -1,8 +1,7 @@
-import { folded } from '../formats/documents/fold.ts';
 import { invalid, shown } from '../formats/documents/path.ts';
 import type { FieldTypes } from '../formats/documents/types/types.ts';
 import { itemsOf, membersOf } from '../formats/json/text.ts';
-import { type Claims, claimOf, isClaimValue, kindOfClaim } from '../runtime/claims.ts';
+import { type Claims, claimOf, isClaimValue, kindOfClaim, prefixWith } from '../runtime/claims.ts';
 import { BitacoraError, orError } from '../runtime/errors.ts';
 import { neededBy } from './expr.ts';
 import { type FieldFilter, Filter, operatorsIn } from './filter.ts';
@@ -28,6 +27,8 @@ export class ClaimFilter {
   readonly owning: readonly string[];
   /** Lists the fields that equal a claim in every match. */
   readonly pinned: readonly string[];
+  /** Lists the fields in `pinned` whose claim is `sub`, so that they name a user and not a company. */
+  readonly pinnedToUser: readonly string[];
   /** The filter with an arbitrary text in place of each claim. */
   readonly example: Filter;
   readonly #view: string;
@@ -35,25 +36,28 @@ export class ClaimFilter {
 
   /** `view` is the name of the view. Throws `parameter_invalid`. */
   constructor(view: string, json: string) {
-    let hasClaims = false;
-    const example = withClaims(json, (_, operator) => {
-      hasClaims = true;
+    const claims = new Set<string>();
+    const example = withClaims(json, (name, operator) => {
+      claims.add(name);
       return takesList(operator) ? `[${exampleClaim}]` : exampleClaim;
     });
+    const hasClaims = claims.size > 0;
     const filter = Filter.parse(example).fixedFor('A view');
     if (filter.hasSearch) throw invalid('The filter of a view cannot have $search. Name a field, and use $contains.');
     filter.fields.forEach(checkConstants);
     const claimed = filter.fields.filter((field) => hasClaims && field.json.includes(exampleClaim));
-    const needed = new Set<unknown>(neededBy(filter.expr));
-    const isPinned = (field: FieldFilter): boolean =>
-      neededBy(field.expr).some((test) => needed.has(test)) && equalsClaim.test(field.json.replace(keyTest, ''));
     const namesOf = (fields: readonly FieldFilter[]): string[] => fields.map(({ path }) => path.name);
     this.example = filter;
     this.hasClaims = hasClaims;
     this.tested = namesOf(filter.fields);
     this.claimed = namesOf(claimed);
     this.owning = [...new Set(namesOf(claimed.filter(({ json, isNegated }) => isOwning(json, '', isNegated))))];
-    this.pinned = namesOf(claimed.filter(isPinned));
+    this.pinned = pinnedBy(filter);
+    const onlyUser = (name: string, operator: string): string => {
+      const constant = name === 'sub' ? exampleClaim : '""';
+      return takesList(operator) ? `[${constant}]` : constant;
+    };
+    this.pinnedToUser = claims.has('sub') ? pinnedBy(Filter.parse(withClaims(json, onlyUser))) : [];
     this.#view = view;
     this.#json = json;
   }
@@ -65,16 +69,19 @@ export class ClaimFilter {
   bind(claims: Claims | undefined, types: FieldTypes | undefined): Filter | BitacoraError {
     const refusal = (need: string): BitacoraError => lacksClaim(this.#view, need);
     const where = orError(() =>
-      withClaims(this.#json, (name, operator) => {
+      withClaims(this.#json, (name, operator, separator) => {
         const claim = claimOf(claims, name);
         const items = takesList(operator) && Array.isArray(claim) ? claim : [claim];
-        const isText = operator === '$prefix' || operator === '$contains';
-        // Check that the claim can be the operand of its operator. For `$prefix` and `$contains` (`isText`), refuse an
-        // empty string, because it would match every row.
-        if (isText ? typeof claim === 'string' && folded(claim) !== '' : items.every(isClaimValue)) {
-          return JSON.stringify(takesList(operator) ? items : claim);
+        if (separator === undefined) {
+          if (items.every(isClaimValue)) return JSON.stringify(takesList(operator) ? items : claim);
+        } else {
+          const prefix = prefixWith(claim, separator);
+          if (prefix !== undefined) return JSON.stringify(prefix);
         }
-        const kind = isText ? 'a text that is not empty' : 'a text, a number or a boolean';
+        const kind =
+          separator === undefined
+            ? 'a text, a number or a boolean'
+            : `an integer, or a text that is not empty and has no ${shown([...separator][0]!)}`;
         const need = `whose claim ${shown(name)} is ${kind}${takesList(operator) ? ', or a list of these' : ''}`;
         if (claims === undefined) throw refusal(`${need}. This request has no JWT`);
         const cure = takesList(operator) ? ' with other items' : ', for which the view needs $in';
@@ -87,6 +94,14 @@ export class ClaimFilter {
     if (filter instanceof BitacoraError) return refusal('whose claims are valid text, within the limits of a filter');
     return filter;
   }
+}
+
+/** Lists the fields that equal `exampleClaim` in every match. */
+function pinnedBy({ expr, fields }: Filter): string[] {
+  const needed = new Set<unknown>(neededBy(expr));
+  const isPinned = (field: FieldFilter): boolean =>
+    neededBy(field.expr).some((test) => needed.has(test)) && equalsClaim.test(field.json.replace(keyTest, ''));
+  return fields.filter(isPinned).map(({ path }) => path.name);
 }
 
 /**
@@ -135,22 +150,37 @@ function takesList(operator: string): boolean {
 
 /**
  * Replaces each `{"$claim":NAME}` with the JSON that `constantOf` returns. `operator` is the name of the member whose
- * value is `json`.
+ * value is `json`. The claim of a `$prefix` has a `separator`, and no other has. Throws `parameter_invalid`.
  */
 export function withClaims(
   json: string,
-  constantOf: (claim: string, operator: string) => string,
+  constantOf: (claim: string, operator: string, separator?: string) => string,
   operator = '',
 ): string {
   if (json.startsWith('[')) return `[${itemsOf(json).map((item) => withClaims(item, constantOf))}]`;
   if (!json.startsWith('{')) return json;
   const members = membersOf(json);
-  const claim = members.find(([name]) => name === '$claim')?.[1];
-  if (claim === undefined) {
+  const textOf = (member: string): string | undefined => {
+    const value = members.find(([name]) => name === member)?.[1];
+    return value !== undefined && /^"[^"]/.test(value) ? JSON.parse(value) : undefined;
+  };
+  if (members.every(([name]) => name !== '$claim')) {
     return `{${members.map(([name, value]) => `${JSON.stringify(name)}:${withClaims(value, constantOf, name)}`)}}`;
   }
-  if (members.length > 1 || !/^"[^"]/.test(claim)) {
+  if (operator === '$contains') {
+    throw invalid(
+      'With $contains, the claim "acme" would also match "acme2". Compare the claim with a whole value or with the items of an array, or use $prefix with a separator.',
+    );
+  }
+  const claim = textOf('$claim');
+  const separator = operator === '$prefix' ? textOf('separator') : undefined;
+  if (operator === '$prefix' && separator === undefined) {
+    throw invalid(
+      'As a $prefix, the claim "acme" would also match "acme2". Name the text that follows the claim, as in { $prefix: { $claim: company, separator: "/" } }.',
+    );
+  }
+  if (claim === undefined || members.length > (separator === undefined ? 1 : 2)) {
     throw invalid('$claim stands alone in place of a constant, and takes a name, as in { $claim: company }.');
   }
-  return constantOf(JSON.parse(claim) as string, operator);
+  return constantOf(claim, operator, separator);
 }

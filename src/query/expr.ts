@@ -1,7 +1,7 @@
 import type { Path, Visitor } from '../formats/documents/path.ts';
 import type { ShownRow } from '../formats/documents/shown-row.ts';
 import type { Sought } from '../formats/documents/sought.ts';
-import { type Document, documentOf } from '../formats/json/bytes.ts';
+import type { Document } from '../formats/json/bytes.ts';
 
 /** A filter as a tree. */
 export type Expr = Test | RowSearch | { readonly op: 'and' | 'or' | 'not'; readonly args: readonly Expr[] };
@@ -174,15 +174,6 @@ export function not(expr: Expr): Expr {
 /** Returns a test of the whole row. It has `isOfShownRow`, so that no column decides it. */
 export function rowTest(path: Path, onRow: (document: Document) => boolean): Test {
   return { op: 'test', path, visit: () => true, numbers: [], isOfShownRow: true, onRow };
-}
-
-/** Returns an expression that reads `$record` as an ordinary field, and finds no key or bare value under it. */
-export function withoutOuter(expr: Expr): Expr {
-  if (expr.op === 'search') return expr;
-  if (expr.op !== 'test') return { op: expr.op, args: expr.args.map(withoutOuter) };
-  if (!expr.path.readsKeyOrValue || expr.onRow !== undefined) return expr;
-  const isOuter = rowTest(expr.path, (document) => expr.path.outerRoot(document) !== undefined);
-  return holds(expr, documentOf('{}')) ? joined('or', [expr, isOuter]) : joined('and', [expr, not(isOuter)]);
 }
 
 export function clauseOf(expr: Expr): Clause {

@@ -171,11 +171,6 @@ export class Filter implements Clause {
     return this.#typed;
   }
 
-  /** Returns the filter with a changed expression. Its `json` and `fields` stay the same. */
-  changed(change: (expr: Expr) => Expr): Filter {
-    return new Filter(this.json, (filter) => change(this.#parse(filter)), this.nowMs, this.#types);
-  }
-
   matches(document: Document, row?: ShownRow): boolean {
     return holds(this.expr, document, row);
   }

@@ -26,11 +26,8 @@ export interface ViewSettings extends WriteSettings {
   readonly relations: readonly string[];
   /** Whether clients with the right `history` to the view may query the log through it. */
   readonly log?: boolean;
-  readonly bytesMax?: number;
-  /** Whether a repeated insert is refused if the log no longer tells whose its deleted row was. */
-  readonly strictRepeats?: boolean;
-  /** Whether each field that users write must have a type that their values cannot change in SQL. */
-  readonly strictTypes?: boolean;
+  /** Lists the fields whose absence may put a row into the view. That of a relation is `RELATION.FIELD`. */
+  readonly mayLack?: readonly string[];
 }
 
 /** The key of a row counts towards `bytesMax` with this size, which is about the memory of an inserted one. */

@@ -27,14 +27,24 @@ export interface RuleSettings {
 export interface WriteSettings extends Partial<Record<WriteKind, RuleSettings>> {
   readonly rowBytesMax?: number;
   readonly rowsMax?: number;
+  readonly bytesMax?: number;
+  /** The field that names a row's company, if several fields equal claims. */
+  readonly companyField?: string;
   /** Lists the tables whose rows belong to no company, so that a writable field may link to them. */
   readonly sharedTables?: readonly string[];
 }
 
 /** docs/VIEWS.md states these defaults. */
-export const writeLimits = { rowBytesMax: 16_384, rowsMax: 10_000 } as const;
+export const writeLimits = { rowBytesMax: 16_384, rowsMax: 10_000, bytesMax: 16 * 2 ** 20 } as const;
 
 export const writtenMax = 200;
+
+/** These standard claims describe a person or a login. They name no company, and may change before a retry. */
+export const personalClaims: ReadonlySet<string | undefined> = new Set([
+  ...['sub', 'name', 'given_name', 'middle_name', 'family_name', 'nickname', 'preferred_username', 'picture'],
+  ...['email', 'email_verified', 'phone_number', 'locale', 'zoneinfo', 'updated_at'],
+  ...['iat', 'nbf', 'exp', 'jti', 'sid', 'auth_time', 'acr'],
+]);
 
 export type WriteRules = Partial<Record<WriteKind, WriteRule>>;
 
@@ -118,12 +128,17 @@ export class WriteRule {
     return [...this.set].flatMap(([name, json]) => (json.startsWith('{"$claim"') ? name : []));
   }
 
+  /** Returns the name of the claim that `set` writes to the field, if there is one. */
+  claimSetIn(field: string): string | undefined {
+    return JSON.parse(this.set.get(field) ?? 'null')?.$claim;
+  }
+
   /**
    * Returns the fields that a client's row or patch writes. Throws `value_mismatch` unless it is an object that has
-   * only listed fields, with fitting values. `json` must be valid. With `isStrict`, all texts and names must be ones
-   * that SQL can hold.
+   * only listed fields, with fitting values. `json` must be valid. All texts and names must be ones that SQL can
+   * hold.
    */
-  writtenBy(json: string, types: FieldTypes | undefined, isStrict = true): Path[] {
+  writtenBy(json: string, types: FieldTypes | undefined): Path[] {
     const within = (object: string, members: Members, place: string): Path[] =>
       uniqueMembers(object).flatMap(([name, value]) => {
         const member = members.get(name);
@@ -131,7 +146,7 @@ export class WriteRule {
           if (/^[[{]/.test(value) && !this.#nested.includes(member.name)) {
             throw misfit(`${shown(member.name)} takes no object or array.`);
           }
-          checkTypes(member.name, value, types, isStrict);
+          checkTypes(member.name, value, types);
           return member;
         }
         if (member === undefined || !/^\{\s*"/.test(value)) {
@@ -213,28 +228,25 @@ function uniqueMembers(object: string): [name: string, json: string][] {
   return members;
 }
 
-function checkTypes(field: string, json: string, types: FieldTypes | undefined, isStrict: boolean): void {
+function checkTypes(field: string, json: string, types: FieldTypes | undefined): void {
   // A longer path has no type, and a look-up would copy it for each field below it.
   const type = field.length > pathLengthMax ? undefined : types?.get(field);
-  if (json.startsWith('"') && json.includes('\\u')) checkText(field, JSON.parse(json) as string, isStrict);
+  if (json.startsWith('"') && json.includes('\\u')) checkText(field, JSON.parse(json) as string);
   // A type applies to the items of an array, but a column with a fixed type holds no array.
   const takesArray = type?.fixed === undefined || field.includes('.');
-  if (json.startsWith('[') && takesArray) for (const item of itemsOf(json)) checkTypes(field, item, types, isStrict);
+  if (json.startsWith('[') && takesArray) for (const item of itemsOf(json)) checkTypes(field, item, types);
   else if (!fits(json, type)) throw misfit(`${shown(field)} must fit the type ${type!.name}.`);
   else if (json.startsWith('{')) {
     for (const [name, value] of uniqueMembers(json)) {
-      if (isStrict) checkText(field, name, isStrict);
-      checkTypes(`${field}.${name}`, value, types, isStrict);
+      checkText(field, name);
+      checkTypes(`${field}.${name}`, value, types);
     }
   }
 }
 
-/**
- * Refuses a text that SQL cannot hold, because it would change the type of the column for all users. Half of a
- * surrogate pair is refused only with `isStrict`, because web pages that shorten a text often cut an emoji.
- */
-function checkText(field: string, text: string, isStrict: boolean): void {
-  if (!(isStrict ? oddCharacter.test(text) : text.includes('\0'))) return;
+/** Refuses a text that SQL cannot hold. */
+function checkText(field: string, text: string): void {
+  if (!oddCharacter.test(text)) return;
   const odd = text.includes('\0') ? 'the character NUL' : 'half of a surrogate pair. Cut texts between characters';
   throw misfit(`${shown(field)} must not have ${odd}.`);
 }

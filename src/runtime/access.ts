@@ -9,6 +9,7 @@ import type { Logger } from './logger.ts';
 import { getOrAdd } from './maps.ts';
 import { type Trouble, trouble } from './troubles.ts';
 import { isLimit, type Limits, parseLimits } from './user-limits.ts';
+import { conflictsOf, type ViewGuard } from './view-guards.ts';
 
 /**
  * A kind of access that a client may have. `admin` includes the other rights, and the actions that only operators may
@@ -126,8 +127,8 @@ export function entryLine(name: string, token: string, grants: readonly string[]
  */
 export function parseAccessFile(text: string): ReadonlyMap<string, Entry> {
   const entries = new Map<string, Entry>();
-  for (const [index, line] of text.split(/\r\n?|\n/).entries()) {
-    if (/^\s*(#|$)/.test(line)) continue;
+  for (const [index, line] of linesOf(text).entries()) {
+    if (/^(#|$)/.test(line)) continue;
     try {
       const entry = entryOf(line, index);
       if (entries.has(entry.key)) throw new FatalError('another line has the same token or certificate');
@@ -137,6 +138,11 @@ export function parseAccessFile(text: string): ReadonlyMap<string, Entry> {
     }
   }
   return entries;
+}
+
+/** Splits the file into lines, with single spaces between their words. */
+function linesOf(text: string): string[] {
+  return text.split(/\r\n?|\n/).map((line) => line.trim().replace(/\s+/g, ' '));
 }
 
 function entryOf(line: string, index = 0): Entry | JwtLine {
@@ -278,15 +284,23 @@ function sqlFingerprintOf(grants: readonly Grant[]): string {
 export interface AccessListOptions {
   /** The path of the access file, from ACCESS_FILE. */
   readonly path: string;
+  /** The file must give no right to write that gets around these views. */
+  readonly guards?: readonly ViewGuard[] | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Holds the clients and rights that the access file lists, and reads the file again when it changes. */
+/**
+ * Holds the clients and rights that the access file lists, and reads the file again when it changes. A file with a
+ * mistake grants nothing new, but still revokes: only those lines stay in force that it has unchanged.
+ */
 export class AccessList implements Service {
   readonly name = 'access control';
   readonly #options: AccessListOptions;
   readonly #file: WatchedFiles;
+  #guards: readonly ViewGuard[];
+  /** The text of each line in force. */
+  #lines: readonly string[] = [];
   /** All lines by `Entry.key`. Each change of the file replaces the map. */
   entries: ReadonlyMap<string, Entry> = new Map();
   /** The lines for JWTs. Each change of the file replaces the array, so callers can compare it by identity. */
@@ -296,18 +310,37 @@ export class AccessList implements Service {
   /** Throws a `FatalError` if the file cannot be used. */
   constructor(options: AccessListOptions) {
     this.#options = options;
-    const { path } = options;
+    const { path, guards = [] } = options;
+    this.#guards = guards;
     this.#file = new WatchedFiles({ ACCESS_FILE: path }, { mayBeEmpty: true });
     try {
-      this.#parse();
+      this.#take(this.#file.texts[0]!);
     } catch (error) {
       throw new FatalError(`ACCESS_FILE ${JSON.stringify(path)}, ${(error as Error).message}`);
     }
   }
 
+  /** Calls `onChange` after each change of the file, also if it has a mistake. */
   async run(onChange?: () => void): Promise<void> {
-    const changed = (): void => this.#reload(onChange);
-    this.#file.watch(this.#options.clock, { changed, failed: (error) => this.#keep(error) });
+    const changed = (error?: Error): void => {
+      if (error === undefined) this.#reload();
+      else this.#keep(error);
+      onChange?.();
+    };
+    this.#file.watch(this.#options.clock, { changed, failed: changed });
+  }
+
+  /** Throws a `FatalError` if a line in force cannot go with these views. */
+  check(guards: readonly ViewGuard[]): void {
+    const [conflict] = conflictsOf([...this.entries.values()], guards).values();
+    if (conflict !== undefined) throw new FatalError(`ACCESS_FILE ${JSON.stringify(this.#options.path)}, ${conflict}`);
+  }
+
+  /** Judges the file by other views. One that was refused because of the former views may now be taken. */
+  changeGuards(guards: readonly ViewGuard[]): void {
+    this.#guards = guards;
+    const hasConflict = conflictsOf([...this.entries.values()], guards).size > 0;
+    if (!this.#file.isLost && (hasConflict || this.troubles.length > 0)) this.#reload();
   }
 
   async stop(): Promise<void> {
@@ -324,16 +357,20 @@ export class AccessList implements Service {
     return name === undefined || name === entry?.name ? entry : undefined;
   }
 
-  #parse(): void {
-    this.entries = parseAccessFile(this.#file.texts[0]!);
-    this.jwtLines = [...this.entries.values()].filter((entry): entry is JwtLine => 'condition' in entry);
+  /** Puts the lines of `text` in force. Throws a `FatalError`, and changes nothing, if one has a mistake. */
+  #take(text: string): void {
+    const entries = parseAccessFile(text);
+    const [conflict] = conflictsOf([...entries.values()], this.#guards).values();
+    if (conflict !== undefined) throw new FatalError(conflict);
+    this.#lines = linesOf(text).filter((line) => !/^(#|$)/.test(line));
+    this.entries = entries;
+    this.jwtLines = [...entries.values()].filter((entry): entry is JwtLine => 'condition' in entry);
   }
 
-  #reload(onChange: (() => void) | undefined): void {
+  #reload(): void {
     try {
-      this.#parse();
+      this.#take(this.#file.texts[0]!);
       this.troubles = [];
-      onChange?.();
       const { length } = this.jwtLines;
       const counts = `${this.entries.size - length} token(s)${length === 0 ? '' : ` and ${length} jwt line(s)`}`;
       this.#options.logger.info({ audit: true }, `loaded ACCESS_FILE again: ${counts}`);
@@ -343,8 +380,12 @@ export class AccessList implements Service {
   }
 
   #keep({ message }: Error): void {
-    const ignored = 'ACCESS_FILE has changed but cannot be used, so the previous rights stay';
-    this.troubles = [trouble('access_file_ignored', `${ignored}, also those that were removed from it`)];
+    const present = new Set(this.#file.isLost ? [] : linesOf(this.#file.texts[0]!));
+    const entries = [...this.entries.values()];
+    const conflicts = conflictsOf(entries, this.#guards);
+    this.#take(this.#lines.filter((line, at) => present.has(line) && !conflicts.has(entries[at]!)).join('\n'));
+    const ignored = 'ACCESS_FILE has changed but cannot be used, so only its unchanged lines give rights';
+    this.troubles = [trouble('access_file_ignored', ignored)];
     this.#options.logger.error(`${ignored}: ${message}`);
   }
 }

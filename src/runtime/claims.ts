@@ -39,3 +39,18 @@ export function kindOfClaim(value: unknown): string {
   if (typeof value === 'string') return value === '' ? 'empty' : 'a text';
   return isClaimValue(value) ? `a ${typeof value}` : 'a number beyond 2^53';
 }
+
+/**
+ * Returns the claim's value followed by `after`, as the prefix of one user's keys or texts. Returns undefined if the
+ * value is unusable, or if the prefix could match another user's. For example, the value `a:b` with the separator `:`
+ * would match keys of user `a`.
+ */
+export function prefixWith(value: unknown, after: string): string | undefined {
+  const text = Number.isSafeInteger(value) ? String(value) : value;
+  // Refuse unpaired UTF-16 surrogates. UTF-8 encodes them all as the same replacement character, so different values
+  // would get the same prefix.
+  if (typeof text !== 'string' || text === '' || /\p{Cs}/u.test(text)) return undefined;
+  const [separator] = after;
+  // If the separator is a quote, as in a JSON key, refuse a backslash too, because it could escape the quote.
+  return text.includes(separator!) || (separator === '"' && text.includes('\\')) ? undefined : text + after;
+}

@@ -23,6 +23,11 @@ export class WatchedFiles {
   #texts: readonly string[];
   #cancel: () => void = () => {};
   #isStopped = false;
+  /**
+   * Whether a file is gone, empty or forbidden, so that `texts` no longer says what its owner wants. A failure for lack
+   * of memory or file handles does not count, because clients could cause it.
+   */
+  isLost = false;
 
   /**
    * `paths` maps the name of each option to its file. Throws a `FatalError` if a file cannot be read, or if it is empty
@@ -49,6 +54,7 @@ export class WatchedFiles {
       const found = texts instanceof Error ? texts.message : JSON.stringify(texts);
       if (found === before && found !== reported) {
         reported = found;
+        this.isLost = texts instanceof Error && !/^E(MFILE|NFILE|NOMEM)\b/.test(texts.message);
         if (texts instanceof Error) watcher.failed(texts);
         else {
           this.#texts = texts;

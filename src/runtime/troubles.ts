@@ -173,7 +173,7 @@ export const troubleTable = {
   },
   access_file_ignored: {
     severity: 'error',
-    title: 'ACCESS_FILE has changed but cannot be used, so removed tokens still work',
+    title: 'ACCESS_FILE has changed but cannot be used, so only its unchanged lines give rights',
     advice:
       'Correct the file. The node’s log says what is wrong with it, and so does "bitacora config check" with the node’s settings.',
   },

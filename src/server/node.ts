@@ -19,8 +19,7 @@ import { Preparation } from '../node/preparation.ts';
 import { Register } from '../node/swaps/register.ts';
 import { namesIn } from '../node/table-settings.ts';
 import type { Tables } from '../node/tables.ts';
-import { posingWarnings, trustWarnings } from '../node/write-warnings.ts';
-import type { JwtLine } from '../runtime/access.ts';
+import { guardsOf } from '../node/view-guards.ts';
 import { AuditLog } from '../runtime/audit/audit-log.ts';
 import { type Clock, pause, systemClock } from '../runtime/clock.ts';
 import { FatalError } from '../runtime/errors.ts';
@@ -37,6 +36,7 @@ import { startTracing } from '../runtime/tracing.ts';
 import { registerTroubles, type Trouble, trouble, troublesOf } from '../runtime/troubles.ts';
 import { tuneThread } from '../runtime/tune-thread.ts';
 import { packageVersion } from '../runtime/version.ts';
+import type { ViewGuard } from '../runtime/view-guards.ts';
 import { maxMessageBytesFor } from '../table/key-limits.ts';
 import { MemoryBudget } from '../table/memory/memory-budget.ts';
 import { type Config, sharedSettings, topicsOf } from './config/config.ts';
@@ -108,7 +108,8 @@ export function createNode(
   const metrics = new Metrics();
   const { apiHost: host, apiPort, valueBytesMax } = config;
   const self = { id: config.nodeId, instance: randomUUID(), socket: config.avroSocket };
-  const { hosted, broker } = config.mayHostBroker ? localBroker(config, clock, logger, metrics) : {};
+  let guards = config.accessFile === undefined ? [] : guardsOf(config.tables);
+  const { hosted, broker } = config.mayHostBroker ? localBroker(config, guards, clock, logger, metrics) : {};
   const limits = memoryLimitsOf(config);
   const memory = new MemoryBudget(limits.memoryMax);
   const kafka = kafkaClient(config, broker, { account: memory.working.account, clock, logger });
@@ -169,19 +170,20 @@ export function createNode(
   tables.logLimits = logLimitsOf(config, tables, memory, clock);
   const { accessFile: path, allowAnonymous, issuers, tableSource } = config;
   const names = (): string[] => namesIn(keeper.list);
-  const warningsAbout = (lines: readonly JwtLine[]): string[] => [
-    ...trustWarnings(lines, keeper.list),
-    ...posingWarnings(keeper.list),
-  ];
+  const logins = { issuers, names, guards, onListChange: () => tableSource?.retry() };
   const access =
     path === undefined
       ? undefined
-      : new Access({ path, clusterSecret, nodeId: self.id, tables, issuers, names, warningsAbout, clock, logger });
+      : new Access({ path, clusterSecret, nodeId: self.id, tables, ...logins, clock, logger });
   tables.whyNoLogins = () => access?.logins.whyNotReady;
   if (tableSource !== undefined && access !== undefined) {
-    tableSource.onIssuers = (changed, changeTables) => {
+    tableSource.onIssuers = (changed, changeTables, list) => {
+      const next = list === undefined ? guards : guardsOf(list);
+      access.file!.check(next);
       access.logins.changeIssuers(changed, changeTables);
-      hosted?.changeIssuers(changed);
+      guards = next;
+      access.file!.changeGuards(guards);
+      hosted?.changeAccess(changed, guards);
     };
   }
   const tls = config.tls && new ServerTls({ ...config.tls, clock, logger });
@@ -376,11 +378,12 @@ function step(name: string, steps: Partial<Omit<Service, 'name'>>): Service {
  */
 function localBroker(
   config: Config,
+  guards: readonly ViewGuard[],
   clock: Clock,
   logger: Logger,
   metrics: Metrics,
 ): { hosted: HostedBroker; broker: LocalBroker } {
-  const options = { ...embeddedBroker(config), issuers: config.issuers };
+  const options = { ...embeddedBroker(config), issuers: config.issuers, guards };
   const input = { options, logLevel: config.logLevel, terminal: process.stdout.isTTY };
   const hosted = new HostedBroker({ input, clock, logger });
   metrics.include(() => hosted.metrics());

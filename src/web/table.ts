@@ -68,8 +68,6 @@ export interface InsertOptions {
 export interface Inserted extends Written {
   /** Set if an earlier request has added the row. */
   readonly repeated?: true;
-  /** This is set if that row is deleted, and may have belonged to another company. */
-  readonly gone?: true;
 }
 
 export interface TableParts {

@@ -80,7 +80,12 @@ describe('each way of a statement, compared with PostgreSQL', function () {
     const table = { rows: 'records', types: { at: 'time' }, indexes };
     const tables = { whole: { ...table, topic: topics[0] }, cut: { ...table, topic: topics[1], memoryMax: '1MiB' } };
     const views = {
-      chosen: { table: 'whole', where: { ok: { $ne: false } }, fields: ['n', 'price', 's', 'at', 'ok'] },
+      chosen: {
+        table: 'whole',
+        where: { ok: { $ne: false } },
+        mayLack: ['ok'],
+        fields: ['n', 'price', 's', 'at', 'ok'],
+      },
     };
     writeFileSync(join(folder, 'tables.json'), JSON.stringify({ tables, views }));
     const port = await freePort();

@@ -52,7 +52,7 @@ const tables = {
     indexes: [['company_id', 'id']],
     relations: { lines: { table: 'lines', on: { order_id: 'id' }, fields: ['text'], limit: 1_000 } },
   },
-  notes: { sizeMax: '100MiB', indexes: ['company_id'] },
+  notes: { sizeMax: '100MiB', indexes: ['company_id'], types: { text: 'text' } },
 };
 /** Views refuse scans, watches, the log and SQL, so staff may also use the tables. */
 const rights = `customers jwt:acme/company read:my_orders read:my_lines read:my_notes write:my_notes

@@ -69,10 +69,32 @@ describe('the issuers of CONFIG_FILE', () => {
     const live = await LiveStream.open(node.port, { all: {} }, { headers: bearer(node.token) });
     const kafka = await kafkaClient();
 
-    configure('');
+    configure('misspelt: true\n');
     await until(() => live.hasEnded && kafka.isClosed);
     expect((await node.fetch('/rpc?key=ana:1')).status).to.equal(401);
     expect(await redis.ask('GET', 'ana:1')).to.match(/^-NOAUTH/);
+  });
+
+  it('give no right to write around a view, at the node or its broker, whichever file changes', async () => {
+    const view = 'views: { mine: { table: carts, where: { user: { $claim: sub } }, fields: [id] } }\n';
+    const node = await NodeProcess.start({ CONFIG_FILE: configFile, KAFKA_TOPIC: 'carts' });
+    cleanUps.push(() => node.kill());
+    await node.ready();
+    node.token = issuer.token();
+    const put = async () => (await node.fetch('/rpc?key=ana:1', { method: 'PUT', body: '{"user":"bob"}' })).status;
+    const query = async () => (await node.fetch('/rpc/query?table=mine')).status;
+    configure(issuer.yaml() + view);
+    await until(() => /CONFIG_FILE has changed but.*write through a view/.test(node.output));
+    expect([await put(), await query()]).to.deep.equal([200, 404]);
+    file.write('users jwt:acme/sub read:mine\n');
+    await until(async () => (await query()) === 200);
+    file.write('users jwt:acme/sub read:mine\nmore jwt:acme/sub write:carts\n');
+    const refusals = () => node.output.split('\n').filter((line) => /ACCESS_FILE has changed but.*"more\W/.test(line));
+    await until(() => refusals().length === 2);
+    expect(refusals().filter((line) => line.includes('"part":"broker"'))).to.have.length(1);
+    expect([await put(), await query()]).to.deep.equal([403, 200]);
+    configure(issuer.yaml());
+    await until(async () => (await put()) === 200);
   });
 
   it('count for "bitacora broker", until they leave the file [release]', async () => {
@@ -80,7 +102,7 @@ describe('the issuers of CONFIG_FILE', () => {
     cleanUps.push(() => broker.child.kill() && broker.result());
     await broker.shows('listens at');
     const kafka = await kafkaClient();
-    configure('');
+    configure('misspelt: true\n');
     await until(() => kafka.isClosed);
   });
 
@@ -100,10 +122,12 @@ describe('the issuers of CONFIG_FILE', () => {
       node.token = issuer.token();
     });
 
-    it('stay if a change of the tables is refused', async () => {
-      configure(tablesOf(topics.reverse()));
-      await until(() => node.output.includes('so the node goes on as before: table'));
+    it('stay if a change of the tables is refused, unless that file lacks them', async () => {
+      configure(issuer.yaml() + tablesOf(topics.reverse()));
+      await until(() => node.output.includes('and issuers that differ: table'));
       expect((await node.fetch('/tables')).status).to.equal(200);
+      configure(tablesOf(topics));
+      await until(async () => (await node.fetch('/tables')).status === 401);
     });
 
     it('give tokens whose running SQL statements end at their expiry [release]', async () => {

@@ -107,7 +107,7 @@ describe('a node whose topic was replaced by another of the same name', function
     twins = await Twins.create(kafka, ['a', 'b', ...Array.from({ length: 1_000 }, (_, i) => `k${i}`)]);
     folder = mkdtempSync(join(tmpdir(), 'bitacora-topic-id-'));
     const CONFIG_FILE = join(folder, 'config.json');
-    const views = { shown: { table: twins.topic, fields: ['n'], update: { fields: ['n'] } } };
+    const views = { shown: { table: twins.topic, fields: ['n'], update: { fields: ['n'], nested: ['n'] } } };
     await createTopic(kafka, other, { config: { 'cleanup.policy': 'compact' } });
     const tables = { [twins.topic]: { valueFormat: 'json' }, [other]: { valueFormat: 'json' } };
     writeFileSync(CONFIG_FILE, JSON.stringify({ tables, views }));

@@ -423,10 +423,9 @@ const stories: Record<TroubleCode, (stage: TroubleStage) => Promise<void>> = {
     await node.ready();
     stage.write('access.txt', `${linesOf({ ops: [] })}hunter2\n`);
     expect(JSON.stringify(await stage.sees(node))).not.to.include('hunter2');
-    expect(await putAs('gone')).to.equal(200);
+    expect(await putAs('gone')).to.equal(401);
     stage.write('access.txt', linesOf({ ops: [] }));
     await stage.seesItGo(node);
-    expect(await putAs('gone')).to.equal(401);
   },
 
   async audit_log_fails(stage) {

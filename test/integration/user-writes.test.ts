@@ -13,8 +13,7 @@ describe(`a table that end users write to, on ${kafkaName}`, () => {
   let node: InProcessNode;
 
   function configure(sizeMax: string): void {
-    const views = { mine: { table: 'carts', where: { user: { $claim: 'sub' } }, fields: ['id'] } };
-    writeFileSync(`${file.path}.new`, `${JSON.stringify({ tables: { carts: { topic, sizeMax } }, views })}\n`);
+    writeFileSync(`${file.path}.new`, `${JSON.stringify({ tables: { carts: { topic, sizeMax } } })}\n`);
     renameSync(`${file.path}.new`, `${file.path}.json`);
   }
 
@@ -53,11 +52,5 @@ describe(`a table that end users write to, on ${kafkaName}`, () => {
     await until(async () => (await statusFor('root')).sizeMax === 2_097_152);
     expect(node.openTables.first === table, 'the table stays open').to.equal(true);
     expect((await put('ana:2')).status).to.equal(200);
-  });
-
-  it('logs a warning once JWTs may write to the fields that a view trusts', async () => {
-    expect(node.output).to.not.include('VIEWS.md#writes');
-    file.write(`${tokens}users jwt:shop/sub write:carts/{sub}:\n`);
-    await until(() => /view \W+mine.*write through a view instead \(docs\/VIEWS.md#writes\)/.test(node.output));
   });
 });

@@ -175,7 +175,11 @@ describe(`three divided nodes beside a whole one, TEST_SEED=${seed}`, function (
         lines: { topic: lines, valueFormat: 'json', indexes: ['order'] },
         notes: { topic: notes, sizeMax: '1MiB' },
       };
-      const shown = { fields: ['id', 'shop', 'total'], relations: ['lines'], update: { fields: ['total'] } };
+      const shown = {
+        fields: ['id', 'shop', 'total'],
+        relations: ['lines'],
+        update: { fields: ['total'], nested: ['total'] },
+      };
       const views = { open_orders: { table: 'orders', where: { isOpen: true }, ...shown } };
       writeFileSync(join(folder, `${name}.json`), JSON.stringify({ clusterName: orders, tables, views }));
     }

@@ -5,12 +5,14 @@ import { WireError } from '../../kafka/protocol/wire.ts';
 import { AccessList, type Entry, hashOf, newToken } from '../../runtime/access.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import { Logins, type LoginsOptions, type Token, tokenOf } from '../../runtime/logins/logins.ts';
+import type { ViewGuard } from '../../runtime/view-guards.ts';
 import { ClientAccess, type TopicsInUse } from './client-access.ts';
 import { needsByApi } from './rights.ts';
 
 export interface BrokerAccessOptions extends Omit<LoginsOptions, 'list'> {
   /** The path of the access file (the setting ACCESS_FILE). If it is undefined, every client may do everything. */
   readonly path: string | undefined;
+  readonly guards?: readonly ViewGuard[] | undefined;
   /** The folder to which the broker writes the token that nodes on this machine log in with. */
   readonly folder: string;
   readonly topicsInUse: TopicsInUse;
@@ -44,6 +46,7 @@ export class BrokerAccess implements Service {
   readonly #options: BrokerAccessOptions;
   /** The logins of clients, or undefined if there is no access file. */
   readonly logins: Logins | undefined;
+  readonly file: Pick<AccessList, 'changeGuards'> | undefined;
   /** The access entry that nodes on this machine log in with. */
   #node: Entry | undefined;
 
@@ -51,7 +54,10 @@ export class BrokerAccess implements Service {
   constructor(options: BrokerAccessOptions) {
     this.#options = options;
     const { path } = options;
-    if (path !== undefined) this.logins = new Logins({ ...options, list: new AccessList({ ...options, path }) });
+    if (path === undefined) return;
+    const list = new AccessList({ ...options, path });
+    this.file = list;
+    this.logins = new Logins({ ...options, list });
   }
 
   async run(): Promise<void> {

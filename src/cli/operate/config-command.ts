@@ -1,7 +1,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { attempt } from '../../formats/codec.ts';
 import { namesIn, type TableSettings } from '../../node/table-settings.ts';
-import { posingWarnings, shareWarnings, sizeWarnings, trustWarnings } from '../../node/write-warnings.ts';
+import { shareWarnings, sizeWarnings } from '../../node/write-warnings.ts';
 import { insertWarning } from '../../query/insert-warning.ts';
 import { NamedView } from '../../query/named-view.ts';
 import { writeLimits } from '../../query/write-rule.ts';
@@ -218,8 +218,6 @@ async function rehearse(
   const jwtLines = path === undefined ? [] : new AccessList({ path, clock, logger }).jwtLines;
   const warnings = [
     ...warningsOf(jwtLines, issuers, namesIn(tables)),
-    ...trustWarnings(jwtLines, tables),
-    ...posingWarnings(tables),
     ...shareWarnings(jwtLines, tables),
     ...sizeWarnings(jwtLines, tables),
   ];

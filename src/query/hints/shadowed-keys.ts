@@ -13,7 +13,7 @@ export function unguardedKeyPaths(filter: Filter, paths = filter.fields.map(({ p
   return paths.filter((path) => path.readsKey && !isGuarded(path));
 }
 
-export function guardAdvice({ name }: Path): string {
+function guardAdvice({ name }: Path): string {
   return `Add "$isKey":true for ${shown(name)} at the top of the filter, or "$isKey":false if you mean the value's field.`;
 }
 

@@ -1,5 +1,5 @@
 import type { Condition, Entry, Grant, JwtLine, Login } from '../access.ts';
-import { type Claims, claimOf, isClaimValue, kindOfClaim } from '../claims.ts';
+import { type Claims, claimOf, isClaimValue, kindOfClaim, prefixWith } from '../claims.ts';
 import { getOrAdd } from '../maps.ts';
 import { highestLimits } from '../user-limits.ts';
 
@@ -88,20 +88,11 @@ function matches(claims: Claims, { claim, value }: Condition): boolean {
     .some((item) => (value === undefined ? item !== false && item !== '' : String(item) === value));
 }
 
-/**
- * Builds a part of a key prefix: the claim's value, followed by the separator `after`. Returns undefined if the value
- * is unusable, or if the prefix could match another user's keys. For example, the value `a:b` with the separator `:`
- * would match keys of user `a`.
- */
+/** Works like `prefixWith`, for texts with one character for each byte. */
 function prefixPartOf(value: unknown, after: string): string | undefined {
-  const text = Number.isSafeInteger(value) ? String(value) : value;
-  // Refuse unpaired UTF-16 surrogates. UTF-8 encodes them all as the same replacement character, so different values
-  // would get the same prefix.
-  if (typeof text !== 'string' || text === '' || /\p{Cs}/u.test(text)) return undefined;
-  const bytes = Buffer.from(text).toString('latin1');
   const [separator] = firstCharacter.exec(after)!;
-  // The claim's value goes into a key prefix, where the character `separator` marks its end. Refuse a value that
-  // contains the separator. If the separator is a quote, as in a JSON key, refuse a backslash too: it could escape the
-  // quote, and the prefix would then match other users' keys.
-  return bytes.includes(separator) || (separator === '"' && bytes.includes('\\')) ? undefined : bytes + after;
+  const prefix = prefixWith(value, Buffer.from(separator, 'latin1').toString());
+  const bytes = prefix && Buffer.from(String(value)).toString('latin1');
+  // A separator that is no UTF-8 may be a byte of one of the value's characters.
+  return bytes === undefined || bytes.includes(separator) ? undefined : bytes + after;
 }

@@ -72,7 +72,12 @@ export class IssuerKeys {
       void (this.hasFailed ? this.#fetch() : this.#fetchUntilRead());
       return;
     }
-    const failed = (error: unknown): void => this.#complain(error);
+    const failed = (error: unknown): void => {
+      // A file with a mistake adds no key, but still withdraws those that it no longer has.
+      const text = file.isLost ? '' : file.texts[0]!;
+      this.all = byJson([...this.all.values()].filter((key) => mentions(text, key)));
+      this.#complain(error);
+    };
     const changed = (): void => {
       try {
         this.all = keysIn(file.texts[0]!);
@@ -163,6 +168,13 @@ export class IssuerKeys {
     this.troubles = [trouble('issuer_keys_unavailable', `the node ${problem}`)];
     this.#logger.error(`${problem}: ${rootMessage(error)}`);
   }
+}
+
+/** Whether a file of keys has this key, as a JWK or in PEM format. The rest of the file may be broken. */
+function mentions(text: string, { n, x }: PublicKey): boolean {
+  const material = n ?? x ?? '';
+  const pems = (text.match(/-----[^-]+(?=-----END )/g) ?? []).map((pem) => Buffer.from(pem.slice(5), 'base64'));
+  return text.includes(`"${material}"`) || pems.some((der) => der.includes(Buffer.from(material, 'base64url')));
 }
 
 /** Reads a file with a JWKS, or with public keys and certificates in PEM format. */

@@ -39,8 +39,8 @@ export interface LoginsOptions {
   readonly issuers?: readonly IssuerSettings[] | undefined;
   /** Returns the names of the node's tables and views. */
   readonly names?: () => readonly string[];
-  /** Returns further warnings about the lines for JWTs, which depend on the node's tables. */
-  readonly warningsAbout?: (lines: AccessList['jwtLines']) => readonly string[];
+  /** Is called after each change of the access file. */
+  readonly onListChange?: () => void;
   readonly cacheBytesMax?: number;
   /** The account in which the cache of verified JWTs counts. */
   readonly memory?: WorkingMemory;
@@ -110,7 +110,10 @@ export class Logins {
   }
 
   async run(): Promise<void> {
-    await this.#options.list.run(() => this.#warnOfIdleLines());
+    await this.#options.list.run(() => {
+      this.#options.onListChange?.();
+      this.#warnOfIdleLines();
+    });
     for (const { keys } of this.#issuers) keys.run();
     this.#warnOfIdleLines();
   }
@@ -245,8 +248,7 @@ export class Logins {
    * when a user edits both files, one of them is always reloaded first.
    */
   #warnOfIdleLines(): void {
-    const { list, names, warningsAbout, logger } = this.#options;
+    const { list, names, logger } = this.#options;
     for (const warning of warningsOf(list.jwtLines, this.#issuers, names?.())) logger.warn(warning);
-    for (const warning of warningsAbout?.(list.jwtLines) ?? []) logger.warn(warning);
   }
 }

@@ -54,6 +54,18 @@ export function parseYaml(path: string, text: string): YamlValue {
   return new YamlValue(parsed, 'the file', document.contents, document.contents?.range[0] ?? 0);
 }
 
+/** Returns what can still be read of a file that may have mistakes, with texts for all single values. */
+export function readLoosely(text: string): unknown {
+  const yaml = require('yaml') as typeof Yaml;
+  const document = yaml.parseDocument(text, { schema: 'failsafe', uniqueKeys: false, logLevel: 'error' });
+  try {
+    return document.toJS({ maxAliasCount: -1 });
+  } catch {
+    // An alias has no anchor.
+    return undefined;
+  }
+}
+
 /** Finds the targets of all aliases in one pass. The library's `resolve` would take a pass for each alias. */
 function aliasTargets(yaml: typeof Yaml, document: Yaml.Document): Parsed['targets'] {
   const anchors = new Map<string, Yaml.Node>();

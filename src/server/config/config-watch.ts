@@ -1,30 +1,38 @@
+import { isDeepStrictEqual } from 'node:util';
+import { includesOf } from '../../node/includable.ts';
 import type { TableList, TableSource } from '../../node/table-settings.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { fileNameOf } from '../../runtime/options/file-options.ts';
+import { readLoosely } from '../../runtime/options/yaml-file.ts';
 import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import { type ConfigFile, type FileContent, parseConfigFile } from './config-file.ts';
 
-const ignored = 'CONFIG_FILE has changed but cannot be used, so the node goes on as before';
+const ignored =
+  'CONFIG_FILE has changed but cannot be used, so the node only withdraws the views and issuers that differ';
 const needsRestart = 'CONFIG_FILE has changes that need a restart of the node';
 
 /**
  * Watches CONFIG_FILE, and passes changes of its tables and issuers to the running node. It logs the other changes,
- * which need a restart.
+ * which need a restart. A file with a mistake adds nothing, but still withdraws the views and issuers that it no longer
+ * has unchanged.
  */
 export class ConfigWatch implements TableSource {
   /**
    * Called after each change of the file, to apply its issuers. The callback must first call `changeTables`, which
    * applies the file's tables. Either step may refuse the file by throwing, and this order keeps the issuers unchanged
-   * if the tables are refused.
+   * if the tables are refused. `tables` is undefined if a file with a mistake only withdraws views and issuers.
    */
-  onIssuers = (_issuers: FileContent['issuers'], changeTables: () => void): void => changeTables();
+  onIssuers = (_issuers: FileContent['issuers'], changeTables: () => void, _tables?: TableList): void => changeTables();
+  /** Judges a file that was refused again, because the access file that stood against it may have changed. */
+  retry = (): void => {};
   readonly #file: ConfigFile;
   readonly #resolve: (content: FileContent) => TableList;
   /** The text of the file's last version that was accepted. */
   #text: string;
   #tables: TableList;
+  #issuers: FileContent['issuers'];
   /** Whether the file's latest version was refused. */
   #isIgnored = false;
   /** The options whose accepted changes wait for a restart. */
@@ -39,12 +47,14 @@ export class ConfigWatch implements TableSource {
     this.#resolve = resolve;
     this.#text = file.watched.texts[0]!;
     this.#tables = tables;
+    this.#issuers = file.issuers;
   }
 
   watch(clock: Clock, logger: Logger, change: (tables: TableList) => void): void {
     const failed = ({ message }: Error): void => {
       this.#isIgnored = true;
       logger.error(`${ignored}: ${message}`);
+      this.#withdraw(change);
     };
     const changed = (): void => {
       try {
@@ -53,6 +63,9 @@ export class ConfigWatch implements TableSource {
         if (!(error instanceof FatalError)) throw error;
         failed(error);
       }
+    };
+    this.retry = () => {
+      if (this.#isIgnored && !this.#file.watched.isLost) changed();
     };
     this.#logOverridden(logger, this.#file);
     this.#file.watched.watch(clock, { changed, failed });
@@ -79,9 +92,11 @@ export class ConfigWatch implements TableSource {
     }
     const before = this.#tables;
     const tables = this.#resolve(content);
-    this.onIssuers(content.issuers, () => {
+    const changeTables = (): void => {
       if (JSON.stringify(tables) !== JSON.stringify(before)) change(tables);
-    });
+    };
+    this.onIssuers(content.issuers, changeTables, tables);
+    this.#issuers = content.issuers;
     this.#tables = tables;
     if (tables[0].name !== before[0].name) {
       logger.warn(
@@ -95,6 +110,28 @@ export class ConfigWatch implements TableSource {
     this.#waiting = this.#needingRestart(content);
     if (this.#waiting.length === 0) logger.info('CONFIG_FILE has changed, and the node has read it');
     else logger.warn(`${needsRestart}: ${this.#waiting.join(', ')}`);
+  }
+
+  #withdraw(change: (tables: TableList) => void): void {
+    const isUnchanged = comparisonWith(this.#text, this.#file.watched);
+    const byName = new Map(this.#tables.map((table) => [table.name, table]));
+    // The relations of a view's tables say which rows and fields it includes.
+    const keepsRelations = (table: string, plan: ReturnType<typeof includesOf>): boolean =>
+      plan.every(
+        ({ name, source, include }) =>
+          isUnchanged('tables', table, 'relations', name) && keepsRelations(source.name, include),
+      );
+    const tables = this.#tables.map((table) => {
+      const views = table.views?.filter(
+        (view) => isUnchanged('views', view.name) && keepsRelations(table.name, includesOf(view, table.name, byName)),
+      );
+      return views?.length === table.views?.length ? table : { ...table, views };
+    }) as unknown as TableList;
+    this.#issuers = this.#issuers.filter(({ name }) => isUnchanged('issuers', name));
+    this.onIssuers(this.#issuers, () => {
+      if (tables.some((table, at) => table !== this.#tables[at])) change(tables);
+    });
+    this.#tables = tables;
   }
 
   #logOverridden(logger: Logger, { variables }: FileContent): void {
@@ -121,25 +158,39 @@ export class ConfigWatch implements TableSource {
  * refuse them by throwing a `FatalError`.
  */
 export function watchIssuers(
-  { path, watched }: ConfigFile,
+  { path, watched, issuers: atStart }: ConfigFile,
   clock: Clock,
   logger: Logger,
   change: (issuers: FileContent['issuers']) => void,
 ): void {
   let accepted = watched.texts[0]!;
-  const failed = ({ message }: Error): void =>
-    logger.error(`CONFIG_FILE has changed but cannot be used, so the previous issuers stay: ${message}`);
+  let issuers = atStart;
+  const failed = ({ message }: Error): void => {
+    logger.error(`CONFIG_FILE has changed but cannot be used, so only its unchanged issuers stay: ${message}`);
+    const isUnchanged = comparisonWith(accepted, watched);
+    issuers = issuers.filter(({ name }) => isUnchanged('issuers', name));
+    change(issuers);
+  };
   const changed = (): void => {
     const text = watched.texts[0]!;
     try {
       checkEnd(path, accepted, text);
-      change(parseConfigFile(path, text).issuers);
+      const listed = parseConfigFile(path, text).issuers;
+      change(listed);
+      issuers = listed;
       accepted = text;
     } catch (error) {
       failed(error as Error);
     }
   };
   watched.watch(clock, { changed, failed });
+}
+
+/** Returns a function that tells whether the file, mistakes and all, still has at a path what `accepted` has there. */
+function comparisonWith(accepted: string, watched: ConfigFile['watched']): (...path: string[]) => boolean {
+  const [before, after] = [accepted, watched.isLost ? '' : watched.texts[0]!].map(readLoosely);
+  const at = (root: unknown, path: string[]): unknown => path.reduce((value, name) => Object(value)[name], root);
+  return (...path) => isDeepStrictEqual(at(before, path), at(after, path));
 }
 
 /**

@@ -5,7 +5,6 @@ import type { KafkaConnection } from '../../kafka/options.ts';
 import { kafkaConnection } from '../../kafka/settings/kafka-connection.ts';
 import type { kafkaOptions } from '../../kafka/settings/kafka-options.ts';
 import type { TableList, TableSettings } from '../../node/table-settings.ts';
-import { posingWarnings } from '../../node/write-warnings.ts';
 import { membersSuffix } from '../../runtime/access.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { canonicalHostPort, isLoopback } from '../../runtime/host-port.ts';
@@ -18,7 +17,7 @@ import { schemaFilesOf } from './format-options.ts';
 import type { options } from './options.ts';
 import { registryConnection } from './registry-options.ts';
 import { tableList } from './table-list.ts';
-import { withViews, withWriteDefaults } from './view-settings.ts';
+import { withViews } from './view-settings.ts';
 
 export { formatOf } from './table-options.ts';
 
@@ -123,11 +122,7 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
   const checked = (tables: TableList, views = file?.views ?? []): TableList => {
     for (const table of tables) fingerprintsOf(table, schemaFiles);
     if (peers === undefined && zookeeperHost === undefined) checkTopicNames(tables, file);
-    const limited = views.map((view) => withWriteDefaults(view, values.defaults));
-    const served = withViews(tables, limited);
-    const [posing] = values.defaults?.refusesPosingKeys ? posingWarnings(served) : [];
-    if (posing !== undefined) throw new FatalError(`${posing} The setting "defaults" makes this an error.`);
-    return served;
+    return withViews(tables, views);
   };
   const tables = checked(tableList(values, file));
   if (avroPort > 65_535) {

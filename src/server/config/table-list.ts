@@ -88,6 +88,12 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
   if (values.keepFields !== undefined && tables.every(({ keep }) => keep === 'all')) {
     throw new FatalError('KEEP_FIELDS is only for tables that keep rows: set KEEP=rows too, or unset it');
   }
+  const uncut = values.keepFields && tables.find(({ keep }, at) => keep === 'all' && !listed?.[at]?.own.keep);
+  if (uncut) {
+    throw new FatalError(
+      `KEEP_FIELDS is set, but table "${uncut.name}" would serve all its fields: give it "keep: rows", or "keep: all" if it should`,
+    );
+  }
   for (const [at, table] of tables.entries()) checkKeep(table, listed?.[at]);
   for (const [at, table] of tables.entries()) checkSizeMax(table, listed?.[at]);
   checkNewestSchema(values, tables, listed);

@@ -2,7 +2,7 @@ import type { TableList } from '../../node/table-settings.ts';
 import type { Include, Link } from '../../query/include.ts';
 import { Relations } from '../../query/include-plan.ts';
 import type { NamedView } from '../../query/named-view.ts';
-import { overlap } from '../../query/write-rule.ts';
+import { overlap, personalClaims } from '../../query/write-rule.ts';
 import { groupBy } from '../../runtime/maps.ts';
 
 // A view keeps each written row inside itself. But other rows and other views trust the row's fields too: a relation
@@ -35,46 +35,65 @@ export function reachAmong(views: readonly TableView[], tables: TableList): (vie
 
 /** `views` and `ends` are those of the view's own table. */
 function reachOf({ table, view }: TableView, views: readonly TableView[], ends: readonly End[]): string | undefined {
-  const { sharedTables = [] } = view.settings;
+  const { sharedTables = [], companyField } = view.settings;
   const rules = Object.values(view.rules).filter(({ fields }) => fields.length > 0);
   const hasClaims = Object.values(view.rules).some(
     ({ where, check, claimsSet }) => where.hasClaims || check.hasClaims || claimsSet.length > 0,
   );
   // A view without any claim serves a role, whose users belong to no company.
   if (!view.hasClaims && !hasClaims) return undefined;
-  for (const { kind, fields, claimsSet, where, check } of rules) {
+  for (const rule of rules) {
+    const { kind, fields, claimsSet, where, check } = rule;
     const isChosen = (name: string): boolean => fields.some((field) => overlap(field, name));
+    const tested = [...view.where.pinned, ...check.pinned, ...where.pinned.filter((name) => !isChosen(name))];
     /** The client cannot give these fields another company's value. */
-    const pinned = [
-      ...view.where.pinned,
-      ...check.pinned,
-      ...claimsSet,
-      ...where.pinned.filter((name) => !isChosen(name)),
-    ];
+    const pinned = [...new Set([...tested, ...claimsSet])];
+    const isUser = (name: string): boolean =>
+      rule.claimSetIn(name) === 'sub' || [view.where, check, where].some((each) => each.pinnedToUser.includes(name));
+    // Any field that equals a claim may be the company. A claim that is only stored, such as a role, counts if a view
+    // tests it, or if no better field is known.
+    const isTested = (name: string): boolean =>
+      tested.includes(name) || views.some((each) => each.view.where.pinned.includes(name));
+    const candidates = pinned.filter((name) => !isUser(name));
+    const isPersonal = (name: string): boolean => personalClaims.has(rule.claimSetIn(name));
+    const guessed = candidates.filter(
+      (name) => isTested(name) || !(isPersonal(name) || candidates.some((each) => isTested(each) && !isPersonal(each))),
+    );
+    const company = companyField === undefined ? guessed : [companyField];
+    const keepsToCompany = (names: readonly string[]): boolean =>
+      names.some((name) => pinned.includes(name) && isUser(name)) ||
+      (company.length > 0 && company.every((name) => pinned.includes(name) && names.includes(name)));
+    const choice =
+      company.length > 1
+        ? ` If one of ${company.map((name) => `"${name}"`).join(', ')} alone tells companies apart, name it in the view's "companyField".`
+        : '';
     const chosenAmong = (names: readonly string[]): string | undefined =>
       names.find((name) => !pinned.includes(name) && isChosen(name));
-    const hasPinned = (names: readonly string[]): boolean => names.some((name) => pinned.includes(name));
     for (const { relation, fields: linking, otherTable, link } of ends) {
       const field = chosenAmong(linking);
-      if (field === undefined || hasPinned(linking) || sharedTables.includes(otherTable)) continue;
-      return `With "${kind}", users choose "${field}", by which the relation ${relation} links "${table}" with "${otherTable}". So they could reach the rows of other companies. ${cureOf(link, pinned[0])} If all users may see and link to all rows of "${otherTable}", add "sharedTables: [${otherTable}]" to the view.`;
+      if (field === undefined || keepsToCompany(linking) || sharedTables.includes(otherTable)) continue;
+      return `With "${kind}", users choose "${field}", by which the relation ${relation} links "${table}" with "${otherTable}". So they could reach the rows of other companies. ${cureOf(link, company.length > 0 ? company : pinned.slice(0, 1), pinned)}${choice} If all users may see and link to all rows of "${otherTable}", add "sharedTables: [${otherTable}]" to the view.`;
     }
     for (const { view: other } of views) {
       const field = chosenAmong(other.claimed);
-      if (field === undefined || hasPinned(other.where.pinned)) continue;
-      return `With "${kind}", users choose "${field}", which the view "${other.name}" compares with a claim. So they could put rows into the view of other companies. Move "${field}" into "set", or let each view require the company's field to equal a claim.`;
+      if (field === undefined || keepsToCompany(other.where.pinned)) continue;
+      return `With "${kind}", users choose "${field}", which the view "${other.name}" compares with a claim. So they could put rows into the view of other companies. Move "${field}" into "set", or let each view require the company's field to equal a claim.${choice}`;
     }
   }
   return undefined;
 }
 
-/** `company` is a field that equals a claim, if the view has one. */
-function cureOf({ by, names, parentFields }: Link, company: string | undefined): string {
-  const field = company ?? 'company_id';
-  const pairs = parentFields.map(({ name }, i) => `${names[i] ?? 'id'}: ${name}`);
-  const index = by === 'key' ? `, with an index on [${field}, ${names[0] ?? 'id'}]` : '';
-  const pin = company === undefined ? `, and require "${field}" to equal a claim in the view` : '';
-  return `Link by the company too, as in "on: { ${field}: ${field}, ${pairs.join(', ')} }"${index}${pin}.`;
+/** `company` lists the fields that may name the company, and `pinned` those that equal a claim. */
+function cureOf({ by, names, parentFields }: Link, company: readonly string[], pinned: readonly string[]): string {
+  const fields = company.length > 0 ? company : ['company_id'];
+  const added = fields.filter((field) => !names.includes(field));
+  const pairs = [
+    ...added.map((field) => `${field}: ${field}`),
+    ...parentFields.map(({ name }, i) => `${names[i] ?? 'id'}: ${name}`),
+  ];
+  const index = by === 'key' ? `, with an index on [${[...added, ...(names[0] ? names : ['id'])].join(', ')}]` : '';
+  const pin = pinned.includes(fields[0]!) ? '' : `, and require "${fields[0]}" to equal a claim in the view`;
+  return `Link by the company too, as in "on: { ${pairs.join(', ')} }"${index}${pin}.`;
 }
 
 function endsOf(tables: TableList): End[] {

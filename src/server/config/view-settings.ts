@@ -3,21 +3,22 @@ import { withTypes } from '../../formats/documents/types/types.ts';
 import { plain } from '../../formats/format.ts';
 import { hasVersions, isFileFormatName } from '../../formats/formats.ts';
 import { unkeptField } from '../../formats/kept/kept-fields.ts';
-import { includableOf } from '../../node/includable.ts';
+import { includesOf } from '../../node/includable.ts';
 import type { TableList, TableSettings } from '../../node/table-settings.ts';
-import { parseIncludes } from '../../query/include.ts';
-import { checkHaveFields, type Includable, planIncludes, Relations } from '../../query/include-plan.ts';
+import { unguardedKeyPaths } from '../../query/hints/shadowed-keys.ts';
+import { checkHaveFields } from '../../query/include-plan.ts';
 import { NamedView, type ViewSettings } from '../../query/named-view.ts';
 import { ruleMembers, type WriteKind } from '../../query/write-rule.ts';
 import { BitacoraError, FatalError, orError } from '../../runtime/errors.ts';
 import { groupBy } from '../../runtime/maps.ts';
-import type { Defaults } from '../../runtime/options/defaults.ts';
-import { nameSuggestion } from '../../runtime/options/file-options.ts';
+import { nameSuggestion, valueIn } from '../../runtime/options/file-options.ts';
+import { fixedType } from '../../runtime/options/fixed-settings.ts';
 import { boolean, topicName } from '../../runtime/options/option-types.ts';
 import { byteSize } from '../../runtime/options/quantities.ts';
 import type { YamlValue } from '../../runtime/options/yaml-file.ts';
 import type { FileView } from './file-content.ts';
 import { jsonOf } from './relation-settings.ts';
+import { absenceProblemOf } from './view-absence.ts';
 import { reachAmong } from './view-reach.ts';
 
 const names = { type: 'array', minItems: 1, items: { type: ['string', 'number'] } };
@@ -36,13 +37,15 @@ const members = {
   where: object,
   fields: names,
   relations: names,
+  mayLack: names,
   log: { type: 'boolean' },
   ...Object.fromEntries(kinds.map((kind) => [kind, ruleSchemaOf(kind)])),
   rowBytesMax: count,
   rowsMax: count,
   bytesMax: { type: ['string', 'integer'] },
-  strictRepeats: { type: 'boolean' },
-  strictTypes: { type: 'boolean' },
+  strictRepeats: { const: true },
+  strictTypes: { const: true },
+  companyField: { type: ['string', 'number'] },
   sharedTables: names,
 };
 /**
@@ -87,9 +90,11 @@ function readView(view: YamlValue): FileView {
   return { table, place, settings };
 }
 
-/** Reads a setting of a view if it concerns writes or the log. */
+/** Reads a setting of a view that `readView` does not read itself. */
 function optionalSetting(member: string, entry: YamlValue): [name: string, value: unknown][] {
-  if (member === 'sharedTables') return [[member, textsIn(entry)]];
+  if (member === 'sharedTables' || member === 'mayLack') return [[member, textsIn(entry)]];
+  if (member === 'companyField') return [[member, entry.text()]];
+  if (member === 'strictRepeats' || member === 'strictTypes') valueIn(entry, fixedType(member));
   if (member === 'rowBytesMax' || member === 'rowsMax') {
     if (!/^[1-9]\d{0,8}$/.test(entry.text())) throw entry.fault(`${member} must be a whole number above 0`);
     return [[member, Number(entry.text())]];
@@ -99,7 +104,7 @@ function optionalSetting(member: string, entry: YamlValue): [name: string, value
     if (bytes === undefined) throw entry.fault(`bytesMax must be ${size.label}`);
     return [[member, bytes]];
   }
-  if (member === 'strictRepeats' || member === 'strictTypes' || member === 'log') {
+  if (member === 'log') {
     const isSet = boolean.parse(entry.text());
     if (isSet === undefined) throw entry.fault(`${member} must be true or false`);
     return [[member, isSet]];
@@ -125,13 +130,6 @@ function knownEntries(map: YamlValue, whose: string, known: readonly string[]): 
 
 function textsIn(list: YamlValue): string[] {
   return list.items().map((item) => item.text());
-}
-
-/** Gives a view the defaults for writes, if users can insert or update its rows. */
-export function withWriteDefaults(view: FileView, defaults: Defaults | undefined): FileView {
-  const { settings } = view;
-  if (defaults === undefined || (settings.insert ?? settings.update) === undefined) return view;
-  return { ...view, settings: { bytesMax: defaults.viewBytesMax, strictTypes: defaults.strictTypes, ...settings } };
 }
 
 /**
@@ -183,6 +181,10 @@ function problemOf(
   if (table.rows === 'records' && settings.fields.includes('$record')) {
     return '"$record" has the whole value of some records, with all hidden fields. Name its parts, such as "$record.time".';
   }
+  const showsSome = settings.fields.some((name) => !name.startsWith('$record'));
+  if (table.rows === 'records' && showsSome && settings.fields.includes('$record.value')) {
+    return '"$record.value" has all of a record that is broken JSON, with the hidden fields. Leave it out, or show it in a view of its own.';
+  }
   if (settings.log && table.rows !== 'records') {
     return `"log" needs a table of records, because the log of "${tableName}" has earlier and deleted values. Set "rows: records" there, or leave "log" out.`;
   }
@@ -198,19 +200,23 @@ function problemOf(
     ...check.tested,
   ]);
   const read = [...new Set([...settings.fields, ...view.tested, ...ruled])];
-  const unwritable = writeProblemOf(view, table, byName);
+  const unwritable = writeProblemOf(view, table);
   if (unwritable !== undefined) return unwritable;
   const item = read.find((name) => Path.of(name).indexes.some((index, depth) => depth > 0 && index >= 0));
   if (item !== undefined) return `"${item}" may mean an item of an array. Name the field that has the number in it.`;
   const unkept = unkeptField(table.keep === 'rows' ? table.keepFields : undefined, read);
   if (unkept !== undefined) return `Table "${tableName}" does not keep "${unkept}". Add it to keepFields.`;
-  if (settings.relations.length === 0) return undefined;
-  const find = (name: string): Includable => {
-    const found = byName.get(name)!;
-    return includableOf(found, new Relations(found.relations));
-  };
-  const plan = planIncludes(parseIncludes(JSON.stringify(settings.relations)), find(tableName), find);
+  // The value of a record cannot pose as its key.
+  const [posed] = table.rows === 'records' ? [] : unguardedKeyPaths(view.where.example);
+  if (posed !== undefined) {
+    return `A value with its own field "${posed.name}" could pose as another key, and so enter the view. Add "$isKey: true" to that condition at the top of "where", or "$isKey: false" if you mean the value's field.`;
+  }
+  const unknown = settings.sharedTables?.find((name) => !byName.has(name));
+  if (unknown !== undefined) return `"sharedTables" has ${JSON.stringify(unknown)}, which is no table of this node.`;
+  const plan = includesOf(settings, tableName, byName);
   checkHaveFields(plan);
+  const absence = absenceProblemOf(view, plan);
+  if (absence !== undefined) return absence;
   const beyondShared = (includes: typeof plan, isBehindShared: boolean): string[] =>
     includes.flatMap(({ source: { name }, include }) =>
       isBehindShared && !sharedTables.includes(name) ? name : beyondShared(include, sharedTables.includes(name)),
@@ -222,16 +228,21 @@ function problemOf(
   );
 }
 
-function writeProblemOf(
-  { rules, settings }: NamedView,
-  table: TableSettings,
-  tables: ReadonlyMap<string, TableSettings>,
-): string | undefined {
+function writeProblemOf({ rules, settings, where }: NamedView, table: TableSettings): string | undefined {
+  const { companyField, sharedTables, relations } = settings;
   if (Object.keys(rules).length === 0) {
-    const idle = (['rowBytesMax', 'rowsMax', 'bytesMax', 'strictRepeats', 'strictTypes', 'sharedTables'] as const).find(
-      (name) => settings[name] !== undefined,
-    );
+    // Users may choose the links of a read-only view by writing to its table.
+    if (sharedTables !== undefined && relations.length === 0) return '"sharedTables" has no effect here. Leave it out.';
+    const idle = (['rowBytesMax', 'rowsMax', 'bytesMax', 'companyField'] as const).find((name) => name in settings);
     return idle && `"${idle}" concerns writes. Add "insert" or "update", or leave it out.`;
+  }
+  const pinned = Object.values(rules).flatMap((rule) => [
+    ...rule.where.pinned,
+    ...rule.check.pinned,
+    ...rule.claimsSet,
+  ]);
+  if (companyField !== undefined && ![...where.pinned, ...pinned].includes(companyField)) {
+    return `"companyField" is "${companyField}", which the view does not require to equal a claim. Name a field that it does.`;
   }
   if (table.valueFormat === 'debezium') {
     return `Only Debezium writes to table "${table.name}". Let users insert a request into another table, which a service consumes.`;
@@ -243,16 +254,13 @@ function writeProblemOf(
     return `The key of an inserted row is a text, which the key format ${table.keyFormat} cannot hold. Use a table with the key format auto or string.`;
   }
   for (const rule of Object.values(rules)) rule.checkSet(withTypes(plain.value, table.types).types);
-  const loose = settings.strictTypes ? looseFieldsOf(settings, table) : [];
-  if (loose.length > 0) {
-    return `One user could change the type of ${loose.map((name) => `"${name}"`).join(', ')} in SQL for all users. In "types" of table "${table.name}", declare text, boolean, integer, uuid, decimal(p,s), date, timestamp or timestamptz, or another time together with strictColumns. Or give the view "strictTypes: false".`;
-  }
-  const unknown = settings.sharedTables?.find((name) => !tables.has(name));
-  return unknown && `"sharedTables" has ${JSON.stringify(unknown)}, which is no table of this node.`;
+  const loose = looseFieldsOf(settings, table);
+  if (loose.length === 0) return undefined;
+  return `One user could change the type of ${loose.map((name) => `"${name}"`).join(', ')} in SQL for all users. In "types" of table "${table.name}", declare text, boolean, integer, uuid, decimal(p,s) or a type of times. List a field in "nested" if it takes any JSON.`;
 }
 
 /** Returns the fields whose type in SQL depends on the values that users write through the view. */
-export function looseFieldsOf({ insert, update }: ViewSettings, table: TableSettings): string[] {
+function looseFieldsOf({ insert, update }: ViewSettings, table: TableSettings): string[] {
   // A write must fit the schema of such a format.
   if (hasVersions(table.valueFormat, false) || isFileFormatName(table.valueFormat)) return [];
   const { types } = withTypes(plain.value, table.types);
@@ -262,6 +270,6 @@ export function looseFieldsOf({ insert, update }: ViewSettings, table: TableSett
   );
   return [...new Set(columns)].filter((name) => {
     const type = types?.get(name);
-    return type?.fixed === undefined && !(type?.isTime && table.strictColumns);
+    return type?.fixed === undefined && !type?.isTime;
   });
 }

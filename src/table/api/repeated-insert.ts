@@ -3,6 +3,7 @@ import { Path } from '../../formats/documents/path.ts';
 import type { Bytes } from '../../formats/format.ts';
 import { membersOf } from '../../formats/json/text.ts';
 import { Filter } from '../../query/filter.ts';
+import { personalClaims } from '../../query/write-rule.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { local, timed } from '../consistency.ts';
 import type { Row } from '../keys/row.ts';
@@ -10,13 +11,6 @@ import type { Version } from '../protocol/operation.ts';
 import type { Rights } from '../rights.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
-
-/** These standard claims describe a person or a login. They name no company, and may change before a retry. */
-const personalClaims = new Set([
-  ...['name', 'given_name', 'middle_name', 'family_name', 'nickname', 'preferred_username', 'picture'],
-  ...['email', 'email_verified', 'phone_number', 'locale', 'zoneinfo', 'updated_at'],
-  ...['iat', 'nbf', 'exp', 'jti', 'sid', 'auth_time', 'acr'],
-]);
 
 /** An insert whose key has a record already. The table must have the schema of the unwritten value. */
 interface Repetition {
@@ -30,22 +24,21 @@ interface Repetition {
 
 /**
  * Rejects with `idempotency_key_reused` unless the key's row belongs, or last belonged, to the insert's claims. A row
- * that has left the view for another reason, such as its status, still makes the insert a retry. Resolves with
- * `gone` if the row is deleted, and the log no longer tells whose it was, unless the view has `strictRepeats`.
+ * that has left the view for another reason, such as its status, still makes the insert a retry. It also rejects if
+ * the row is deleted, and the log no longer tells whose it was.
  */
-export async function checkRepetition(rights: Rights, repetition: Repetition): Promise<'retry' | 'gone'> {
+export async function checkRepetition(rights: Rights, repetition: Repetition): Promise<void> {
   const { table, readable: view } = rights;
   const { format } = table;
   const { json, unwritten } = repetition;
   const { key } = repetition.row;
   const claimed = view.declaration!.where.owning.filter((field) => mayDiffer(view, field));
   const owning = owningFields(table, view);
-  if (claimed.length + owning.length === 0) return 'retry';
+  if (claimed.length + owning.length === 0) return;
   const found = (await table.stored(key)) ?? (await valueInLog(rights, repetition));
   if (found === undefined) {
-    if (!view.declaration!.settings.strictRepeats) return 'gone';
     const detail =
-      'You have used this Idempotency-Key for a row that was deleted since. Nothing was written. Send a new key to add a row.';
+      'You have used this Idempotency-Key for a row that was deleted since. Nothing was written. If this is a retry, the first insert has succeeded. For another row, send a new key.';
     throw new BitacoraError('idempotency_key_reused', detail);
   }
   await awaitSchema(format.value, found);
@@ -58,10 +51,10 @@ export async function checkRepetition(rights: Rights, repetition: Repetition): P
     return matches(unwritten) && !matches(found);
   };
   const fields = view.hasValue(format, key, found) === true ? owning : [...claimed, ...owning];
-  if (!fields.map(Path.of).some(differs)) return 'retry';
+  if (!fields.map(Path.of).some(differs)) return;
   throw new BitacoraError(
     'idempotency_key_reused',
-    'You have used this Idempotency-Key for a row that belongs to other claims, such as another company. Nothing was written. If this is a retry, the first insert has succeeded. For another row, send a new key.',
+    'You have used this Idempotency-Key for a row that belongs to other claims, such as another company. Nothing was written. The first insert is stored, so do not send a retry under a new key. For another row, send a new key.',
   );
 }
 
@@ -86,37 +79,23 @@ async function valueInLog({ table, user }: Rights, { row, last }: Repetition): P
 
 /**
  * Lists the fields by which an insert permanently assigns its row to a company. They are needed because a user in
- * several companies may see the rows of all of them in one view. A field that `set` fills from a claim is listed if it
- * decides who may see or write the row.
+ * several companies may see the rows of all of them in one view. Any claim in `set` may name the company, unless it
+ * is personal and no view tests it. That may refuse a retry, which is better than losing a row.
  */
 function owningFields(table: Table, view: View): string[] {
-  const { rules, where, settings } = view.declaration!;
+  const { rules, where } = view.declaration!;
   const { insert, update } = rules;
-  const claimsSet = insert!.claimsSet.filter((field) => mayDiffer(view, field));
-  const views = [...table.views.values()];
-  const shownBy = views.flatMap((each) => each.where.owning);
-  const guardedBy = views
-    .flatMap((each) => Object.values(each.rules))
-    .flatMap((rule) => [...rule.where.owning, ...rule.check.owning]);
-  const isPersonal = (field: string): boolean => personalClaims.has(claimSetIn(view, field)!);
-  const given = [
+  const shownBy = [...table.views.values()].flatMap((each) => each.where.owning);
+  const mayOwn = (field: string): boolean => shownBy.includes(field) || !personalClaims.has(insert!.claimSetIn(field));
+  return [
     ...insert!.fields.filter((field) => where.pinned.includes(field)),
-    ...claimsSet.filter((field) => shownBy.includes(field) || (guardedBy.includes(field) && !isPersonal(field))),
-  ];
-  // If no view shows which claim names the company, `strictRepeats` lists every claim that is not personal. That may
-  // refuse a retry, which is better than losing a row.
-  if (settings.strictRepeats && given.every(isPersonal)) given.push(...claimsSet.filter((field) => !isPersonal(field)));
-  return given.filter((field) => !update?.fields.includes(field) && !update?.set.has(field));
+    ...insert!.claimsSet.filter((field) => mayDiffer(view, field) && mayOwn(field)),
+  ].filter((field) => !update?.fields.includes(field) && !update?.set.has(field));
 }
 
 /** Whether two inserts with one key can differ in the field. A field set from `sub` cannot: `sub` decides the key. */
 function mayDiffer(view: View, field: string): boolean {
-  return claimSetIn(view, field) !== 'sub';
-}
-
-/** Returns the name of the claim that an insert writes to the field, if there is one. */
-function claimSetIn(view: View, field: string): string | undefined {
-  return JSON.parse(view.declaration!.rules.insert!.set.get(field) ?? 'null')?.$claim;
+  return view.declaration!.rules.insert!.claimSetIn(field) !== 'sub';
 }
 
 function memberOf(json: string, name: string): string {

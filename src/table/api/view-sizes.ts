@@ -104,7 +104,7 @@ export class ViewSize {
    * A count takes the turns and the working memory of `user`.
    */
   async take(wanted: Size, user: string | undefined): Promise<Room> {
-    if (wanted.rows === 0 && (wanted.bytes === 0 || this.#bytesMax === undefined)) return this.#hold(unchanged);
+    if (wanted.rows === 0 && wanted.bytes === 0) return this.#hold(unchanged);
     // Only a fresh count may give away freed room, because the freed rows may have come from other nodes after it.
     const seemsFull = this.#count !== undefined && this.#refusalOf(this.#count.grown, wanted) !== undefined;
     if (this.#counting !== undefined && this.#counting.user !== user) {
@@ -119,10 +119,6 @@ export class ViewSize {
     return this.#hold({ rows: 0, bytes: wanted.rows > 0 ? 0 : Math.max(0, this.#freeBytes(size, unchanged)) }, refusal);
   }
 
-  get #bytesMax(): number | undefined {
-    return this.#view.declaration!.settings.bytesMax;
-  }
-
   get #ageMs(): number {
     return this.#table.clock.monotonicMs() - (this.#count?.endedMs ?? Number.NEGATIVE_INFINITY);
   }
@@ -133,7 +129,7 @@ export class ViewSize {
   }
 
   #refusalOf(size: Size, wanted: Size): BitacoraError | undefined {
-    const { name, bytesMax, rowsMax = writeLimits.rowsMax } = this.#view.declaration!.settings;
+    const { name, bytesMax, rowsMax } = { ...writeLimits, ...this.#view.declaration!.settings };
     const full = (limit: string, cure: string): BitacoraError =>
       new BitacoraError('view_full', `The view "${name}" may have up to ${limit}. Nothing was written. ${cure}`);
     if (wanted.rows > 0 && size.rows >= rowsMax) return full(`${rowsMax} rows for one user (rowsMax)`, 'Delete some.');
@@ -144,15 +140,14 @@ export class ViewSize {
 
   /** Returns the bytes that a view of this size would have left after the growth. */
   #freeBytes(size: Size, growth: Size): number {
-    if (this.#bytesMax === undefined) return Number.POSITIVE_INFINITY;
+    const { bytesMax = writeLimits.bytesMax } = this.#view.declaration!.settings;
     const keys = Math.max(size.rows, this.#recentInserts()) + growth.rows;
-    return this.#bytesMax - Math.max(0, size.bytes) - growth.bytes - keys * viewKeyBytes;
+    return bytesMax - Math.max(0, size.bytes) - growth.bytes - keys * viewKeyBytes;
   }
 
   #hold(size: Size, refusal?: BitacoraError): Room {
     const countBefore = this.#count;
-    const countsKey = size.rows > 0 && this.#bytesMax !== undefined;
-    const takeKeyBack = countsKey ? RecentInserts.add(this.#table, this.#view.name) : undefined;
+    const takeKeyBack = size.rows > 0 ? RecentInserts.add(this.#table, this.#view.name) : undefined;
     const grow = (growth: Size): void => {
       if (this.#count !== undefined) this.#count.grown = sum(this.#count.grown, growth);
     };
@@ -196,13 +191,9 @@ export class ViewSize {
   }
 }
 
-/** Counts a view's rows, and with `bytesMax` their bytes. A view far beyond that limit gets an infinite size. */
+/** Counts a view's rows and their bytes. A view far beyond `bytesMax` gets an infinite size. */
 async function measure(table: Table, view: View, user: string | undefined): Promise<Size> {
-  const { bytesMax } = view.declaration!.settings;
-  if (bytesMax === undefined) {
-    const { count } = await table.query({ ...view.ask(parseQuery({ count: true })), user }, local);
-    return { rows: count!, bytes: 0 };
-  }
+  const { bytesMax = writeLimits.bytesMax } = view.declaration!.settings;
   const query = parseQuery({ limit: rowsPerPage });
   const pace = paced(table.clock, user);
   const size = { rows: 0, bytes: 0 };

@@ -24,11 +24,7 @@ import { type Room, unchanged, ViewSize } from './view-sizes.ts';
 import type { Amendment } from './writes.ts';
 
 /** The outcome of an insert. If `isRepeated`, nothing was written, and the version is that of the key's last record. */
-export type Inserted = Written & {
-  readonly isRepeated: boolean;
-  /** Whether the key's row is deleted, and may have belonged to other claims. */
-  readonly isGone?: boolean;
-};
+export type Inserted = Written & { readonly isRepeated: boolean };
 
 /** A rule as it applies to one client. */
 interface BoundRule {
@@ -75,8 +71,8 @@ export class ViewWriteApi extends ApiGroup {
     if (typeof result !== 'object') throw room.refusal;
     const reached = await errorAsAnswer(async () => table.reach(sessionAfter([result])));
     const repetition = { row: await this.#newRowOf(key.text), last: result, json: text.toString(), unwritten: stored };
-    const isGone = (await checkRepetition(rights, repetition)) === 'gone';
-    return { ...result, key: bytes, applied: !(reached instanceof Error), isRepeated: true, isGone };
+    await checkRepetition(rights, repetition);
+    return { ...result, key: bytes, applied: !(reached instanceof Error), isRepeated: true };
   }
 
   /** Changes listed fields of a row. Rejects with `key_not_found` if the view has no such row. */
@@ -142,8 +138,7 @@ export class ViewWriteApi extends ApiGroup {
     // Escapes and spaces may make a body longer than its row.
     if (body.length > 6 * this.#rowBytesMax) throw rowTooLarge(this.#rowBytesMax);
     const json = withoutSpace(patchText(body));
-    const isStrict = this.table.hasStrictColumns || this.#view.settings.strictTypes === true;
-    const written = [...rule.writtenBy(json, types, isStrict).map(({ name }) => name), ...rule.set.keys()];
+    const written = [...rule.writtenBy(json, types).map(({ name }) => name), ...rule.set.keys()];
     return { patches: [json, rule.patchFor(this.#claims, types, this.table.clock.nowMs())], written };
   }
 

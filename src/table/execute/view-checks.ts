@@ -1,5 +1,4 @@
 import type { Filter } from '../../query/filter.ts';
-import { ShadowCheck, unguardedKeyPaths } from '../../query/hints/shadowed-keys.ts';
 import type { Relations } from '../../query/include-plan.ts';
 import type { NamedView } from '../../query/named-view.ts';
 import { nextTurn } from '../../runtime/turns.ts';
@@ -51,16 +50,13 @@ export class ViewChecks {
       ...field,
       isClaimed: definition.claimed.includes(field.path.name),
     }));
-    // Also check that each field exists. A condition such as $ne holds for a missing field, so a misspelled name would
-    // silently hide no row.
     const fields = [...compared, ...[...definition.shown.names, ...definition.tested, ...linking].map(needing)];
     for (let at = 0; at < fields.length; at += fieldsPerSample) {
       // Yield to the event loop before each sample, because a sample may run for a full time slice before its own first
       // pause.
       await nextTurn();
-      const shadows = at === 0 ? unguardedKeyPaths(filter).map((path) => new ShadowCheck(path)) : [];
       const some = fields.slice(at, at + fieldsPerSample);
-      const hints = await inSteps(hintsFor(this.#parts, allRows, some, undefined, shadows));
+      const hints = await inSteps(hintsFor(this.#parts, allRows, some, undefined));
       for (const { code, field, message } of hints) {
         const mistake = `${code} ${field}`;
         if (code === 'conditions_joined' || logged.has(mistake)) continue;

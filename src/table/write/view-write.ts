@@ -7,9 +7,8 @@ import { edited, withPatches } from '../../formats/edit.ts';
 import { type Bytes, rowReading, type TableFormat } from '../../formats/format.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import { isJson as isJsonText, membersOf, nestsTooDeep } from '../../formats/json/text.ts';
-import { withoutOuter } from '../../query/expr.ts';
 import { Filter } from '../../query/filter.ts';
-import { overlap, writtenMax } from '../../query/write-rule.ts';
+import { writtenMax } from '../../query/write-rule.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { Condition, KeyWrite, Operation } from '../protocol/operation.ts';
@@ -93,16 +92,11 @@ export class RowJudge {
   }
 
   /** Throws `key_not_found` for a row outside the view, and `rule_failed` for one that the rule does not cover. */
-  checkBefore(key: Buffer, value: Bytes, written: readonly string[]): void {
+  checkBefore(key: Buffer, value: Bytes): void {
     const document = this.#documentOf(key, value);
     if (document === undefined || !this.#matches(this.#view, key, value, document)) throw notInView();
     if (!this.#matches(this.#where, key, value, document)) {
       throw failed('The row does not match "where" of this write.');
-    }
-    // An exported record is in the view by its own `$record`, which is an ordinary field.
-    const posing = written.find((field) => overlap(field, '$record.key'));
-    if (posing !== undefined && !this.#matches(this.#view.changed(withoutOuter), key, value, document)) {
-      throw failed(`The row is in the view by its key, and ${shown(posing)} could pose as another. Leave it out.`);
     }
   }
 
@@ -167,7 +161,7 @@ export function viewChangeOperation(table: TableFormat): Operation<ViewChange, G
       if (found === undefined) throw notInView();
       if (judges.size >= judgesMax || terms.length > cachedLengthMax) judges.clear();
       const judge = getOrAdd(judges, terms, () => new RowJudge(table, JSON.parse(terms) as RuleTerms));
-      judge.checkBefore(key, found, written);
+      judge.checkBefore(key, found);
       // The condition comes second, because its error has the row's version.
       if (onlyIf !== undefined) presentValue(transaction, key, onlyIf);
       if (patches === undefined) {

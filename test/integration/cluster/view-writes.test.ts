@@ -19,7 +19,7 @@ describe("an update through a view that races with the row's move to another com
     const environment = { BROKER_LIST: stage.broker.brokerList };
     const logins = { issuer: stage.issuer, users: { user } };
     cluster = new Cluster({ size: 2, shard: false, environment, rights: { app: ['admin'] }, logins });
-    const views = { mine: { ...view, update: { fields: ['edits'] } } };
+    const views = { mine: { ...view, update: { fields: ['edits'], nested: ['edits'] } } };
     cluster.set(cluster.configFile({ tables: { notes: { topic: topic.name, valueFormat: 'json' } }, views }));
     await cluster.start([0, 1]);
   });

@@ -35,14 +35,13 @@ export function viewsOf(scenario: Scenario, sharedTables?: readonly string[]): o
   const { include } = scenario;
   const rules = (field: string) =>
     sharedTables && {
-      update: { fields: [field] },
+      // The model also writes fields that have no type.
+      update: { fields: [field], nested: [field] },
       delete: {},
       bytesMax: viewBytesMax,
-      // The model also writes fields that have no type.
-      strictTypes: false,
       ...(sharedTables.length > 0 && { sharedTables }),
     };
-  const insert = { fields: ['n'], set: { color: { $claim: 'paint.color' } } };
+  const insert = { fields: ['n'], nested: ['n'], set: { color: { $claim: 'paint.color' } } };
   const ownRules = sharedTables && { ...rules('n'), ...(takesInserts(scenario) && { insert }) };
   const relations = include && { relations: Object.keys(viewRelations) };
   return {

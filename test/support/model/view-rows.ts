@@ -30,8 +30,8 @@ export interface ShownRow {
 
 /** One way in which a view selects rows by the hidden field `company`. */
 export interface Condition {
-  /** Returns the view's filter. `constant` gets the name and the value of each claim. */
-  where(constant: (claim: string, value: unknown) => unknown): object | undefined;
+  /** Returns the view's filter. `constant` gets the name and the value of each claim, and its separator in a prefix. */
+  where(constant: (claim: string, value: unknown, separator?: string) => unknown): object | undefined;
   /** The values of `company` that put a row into the view. */
   readonly inside: readonly unknown[];
   /** The members that keep a row out of the view. */
@@ -75,7 +75,7 @@ export const conditions = {
     outside: others('acme,beta', 'b'),
   },
   prefix: {
-    where: (constant) => ({ company: { $prefix: constant('unit', 'acme/') } }),
+    where: (constant) => ({ company: { $prefix: constant('unit', 'acme', '/') } }),
     inside: ['acme/', `acme/${secret}`, ['acme/a', 'acme/b']],
     outside: others('acme', 'acme0', 'x/acme/'),
   },

@@ -27,7 +27,8 @@ export function takesNoWrites(table: Table): boolean {
 export function rulesFor(table: Table, company: unknown): object {
   if (takesNoWrites(table)) return {};
   const fields = ['status', 'total', 'tags', 'address.city'];
-  const rule = { fields, nested: ['status', 'tags'], check: { status: { $ne: 'lost' } } };
+  // Rows have values of several kinds in `total`, which therefore has no fixed type.
+  const rule = { fields, nested: ['status', 'tags', 'total'], check: { status: { $ne: 'lost' } } };
   const shop = { $claim: 'shop' };
   return {
     bytesMax,
@@ -42,7 +43,7 @@ const misfits = [
   ...[{ company: 'rival' }, { company: null }, { note: null }, { no: 1 }, { items: [{ sku: 'bell' }] }],
   ...[{ 'address.city': 'Cadiz' }, { 'status.x': null }, { address: { 'city.x': null } }, { 'tags.0': 'rush' }],
   ...[{ address: null }, { address: {} }, { address: { zip: null } }, { address: [{ city: 'Cadiz' }] }],
-  ...[{ total: [1] }, { address: { city: { x: 1 } } }, [{ total: 1 }]],
+  ...[{ address: { city: { x: 1 } } }, [{ total: 1 }]],
   ...[
     '{"status":"lost","st\\u0061tus":"open"}',
     '{"address":{"city":"Cadiz"},"address":{"zip":1}}',

@@ -76,10 +76,15 @@ export function configurationOf(random: Random, { table, condition, path, types,
     ...(types && { types: { seen: 'time', total: 'number', paid: 'epoch_s' } }),
     relations,
   };
-  const view = { table: 'orders', fields: shownFields, relations: ['buyer', 'lines', 'lines.product'] };
+  const mayLack = ['lines.void', ...(condition === 'equal' ? ['draft'] : [])];
+  const view = { table: 'orders', mayLack, fields: shownFields, relations: ['buyer', 'lines', 'lines.product'] };
   const views = {
-    [ownView]: { ...view, where: where(($claim) => ({ $claim })), ...(writes && rulesFor(table, inside[0])) },
-    [roleView]: { ...view, where: where((_, value) => value) },
+    [ownView]: {
+      ...view,
+      where: where(($claim, _, separator) => ({ $claim, separator })),
+      ...(writes && rulesFor(table, inside[0])),
+    },
+    [roleView]: { ...view, where: where((_, value, separator) => (separator ? value + separator : value)) },
   };
   const links = { keyFormat: 'string', valueFormat: 'json', indexes: ['order_no'], relations: linkRelations };
   return (topic: string): object => ({

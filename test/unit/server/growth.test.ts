@@ -70,7 +70,12 @@ describe('a node with many tables, views and users', () => {
   it('checks views that take writes with work in proportion', () => {
     expectLinear((names) => {
       const tables = names.map((name) => counted({ name, topic: name, keyFormat: 'auto', valueFormat: 'json' }));
-      const settings = { where: '{"c":{"$claim":"c"}}', fields: ['a'], relations: [], update: { fields: ['a'] } };
+      const settings = {
+        where: '{"c":{"$claim":"c"}}',
+        fields: ['a'],
+        relations: [],
+        update: { fields: ['a'], nested: ['a'] },
+      };
       const views = names.map((table) => counted({ table, place: '', settings: { name: `my_${table}`, ...settings } }));
       expect(withViews(tables as unknown as TableList, views).at(-1)!.views).to.have.length(1);
     });

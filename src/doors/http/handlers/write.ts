@@ -92,8 +92,7 @@ export async function insertRow(call: TableCall): Promise<void> {
     throw new BitacoraError('condition_unsupported', 'An insert takes no condition. Nothing was written.');
   }
   const inserted = await table.viewWrites.insert(body, request.headers['idempotency-key'] as string | undefined);
-  const gone = inserted.isGone ? ',"gone":true' : '';
-  sendWritten(call, inserted, inserted.isRepeated ? `,"repeated":true${gone}` : '');
+  sendWritten(call, inserted, inserted.isRepeated ? ',"repeated":true' : '');
 }
 
 function checkedPatch(body: Buffer, { request }: TableCall): Buffer {

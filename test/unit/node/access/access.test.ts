@@ -1,3 +1,4 @@
+import { rmSync } from 'node:fs';
 import { expect } from 'chai';
 import { signatureOf, signatureScheme } from '../../../../src/cluster/signature.ts';
 import { plain } from '../../../../src/formats/format.ts';
@@ -177,15 +178,24 @@ describe('an access file that changes', () => {
     expect(mayRead('ana')).to.equal(false);
   });
 
-  it('is not taken with a mistake: the previous rights stay, and the log says so once', async () => {
-    const complaints = () => lines.filter((line) => line.includes('the previous rights stay'));
-    file.write('ana hunter2\n');
+  it('revokes but grants nothing while it has a mistake, and the log says so once', async () => {
+    const complaints = () => lines.filter((line) => line.includes('only its unchanged lines'));
+    file.write(linesOf({ ana: ['read'], bob: ['read'], eve: ['read', 'write'] }));
+    await passUntil(() => mayRead('bob'));
+    file.write(`ana hunter2\n${linesOf({ eve: ['write'], new: ['read'] })}  ${linesOf({ bob: ['read'] })}`);
     await passUntil(() => complaints().length > 0);
     expect(complaints()[0]).to.include('line 1').and.not.include('hunter2');
-    expect(mayRead('ana')).to.equal(true);
-    file.write(linesOf({ bob: ['read'] }));
-    await passUntil(() => mayRead('bob'));
+    expect(['ana', 'bob', 'eve', 'new'].filter(mayRead)).to.deep.equal(['bob']);
+    file.write(linesOf({ ana: ['read'] }));
+    await passUntil(() => mayRead('ana'));
     expect(complaints()).to.have.length(1);
+  });
+
+  it('gives no rights while it is missing', async () => {
+    rmSync(file.path);
+    await passUntil(() => !mayRead('ana'));
+    file.write(linesOf({ ana: ['read'] }));
+    await passUntil(() => mayRead('ana'));
   });
 
   it('ends the start if it has a mistake or is missing', () => {

@@ -121,14 +121,11 @@ describe('writes through a view', () => {
 
   it('let no row that is in the view by its real key pose as another key', async () => {
     const fields = ['text', '$record'];
-    const where = '{"$record.key":{"$prefix":"a"}}';
+    const where = '{"$record.key":{"$prefix":"a","$isKey":true}}';
     const view = { where, fields: [...notes.fields, '$record'], update: { fields, nested: ['$record'] } };
-    await start({ a1: own, exported: { $record: { key: 'a3' } } }, view);
-    for (const $record of [{ key: 'a2' }, { 'key.id': 2 }]) {
-      expect((await patch('a1', { $record })).outcome).to.equal('rule_failed');
-    }
+    await start({ a1: own }, view);
+    expect((await patch('a1', { $record: { key: 'a2' } })).outcome).to.equal('rule_failed');
     expect((await patch('a1', { text: 'x' })).outcome).to.equal(200);
-    expect((await patch('exported', { $record: { key: 'a2' } })).outcome).to.equal(200);
     expect((await patch('a1', { '$record.key': 'a2' })).outcome).to.equal('value_mismatch');
     expect((await insert('posing', { $record: { key: 'a2' } })).outcome).to.equal('value_mismatch');
   });
@@ -177,17 +174,13 @@ describe('writes through a view', () => {
     expect(await stored('k')).to.deep.equal(own);
   });
 
-  for (const setting of [undefined, 'strictTypes', 'strictColumns']) {
-    it(`${setting ? `refuse with ${setting}` : 'store'} a text that was cut inside an emoji`, async () => {
-      const unchecked = { ...notes.insert, check: '{}' };
-      await start({ k: own }, { insert: unchecked, strictTypes: setting === 'strictTypes' });
-      Object.assign(node.table, { hasStrictColumns: setting === 'strictColumns' });
-      const text = 'hi 😀'.slice(0, 4);
-      const writes = [patch('k', { text }), insert('1', { text }), insert('2', { tags: [{ [text]: 1, '\0': 2 }] })];
-      for (const { outcome } of await Promise.all(writes)) expect(outcome).to.equal(setting ? 'value_mismatch' : 200);
-      expect((await stored('k')).text).to.equal(setting ? undefined : text);
-    });
-  }
+  it('refuse a text that was cut inside an emoji', async () => {
+    await start({ k: own }, { insert: { ...notes.insert, check: '{}' } });
+    const text = 'hi 😀'.slice(0, 4);
+    const writes = [patch('k', { text }), insert('1', { text }), insert('2', { tags: [{ [text]: 1, '\0': 2 }] })];
+    for (const { outcome } of await Promise.all(writes)) expect(outcome).to.equal('value_mismatch');
+    expect((await stored('k')).text).to.equal(undefined);
+  });
 
   it('answer alike for a hidden row and a missing one, whatever the condition', async () => {
     await start({ hidden: { ...own, company: 'b' } });
@@ -442,45 +435,24 @@ describe('writes through a view', () => {
     return outcomes;
   }
 
-  const company = { $claim: 'company' };
-  const role = { $claim: 'role' };
-  for (const [which, where, strictRepeats] of [
-    ['that no view tests', { company }, false],
-    ['that no view tests, also with strictRepeats', { company }, true],
-    ['in a view of the own rows', { author: { $claim: 'sub' } }, false],
-    ['that only bounds the rows of the view', { company, role: { $lte: role } }, false],
-  ] as const) {
-    it(`take an insert for a retry after a change of a role ${which}`, async () => {
-      const set = J({ company, role, author: { $claim: 'sub' } });
-      await start({}, { where: J(where), insert: { fields: ['text'], set }, strictRepeats });
-      const { key } = (await insert('1', {}, { role: 2 })).json;
-      for (const role of [1, 3]) expect((await insert('1', {}, { role })).json).to.include({ key, repeated: true });
-      expect(await stored(key)).to.include({ role: 2 });
+  for (const where of [{ author: { $claim: 'sub' } }, { region: { $claim: 'writes' } }]) {
+    it(`refuse one Idempotency-Key for two companies if the view tests only the ${Object.keys(where)}`, async () => {
+      const set = J({ company: { $claim: 'company' }, author: { $claim: 'sub' }, ...where });
+      await start({}, { where: J(where), insert: { fields: ['text'], set } });
+      expect(await insertIn('a', 'b', 'a')).to.deep.equal([200, 'idempotency_key_reused', 200]);
+      expect((await insert('1', {}, { company: 'b' })).json.detail).to.include('The first insert is stored');
     });
   }
 
-  it('refuse with strictRepeats one Idempotency-Key for two companies that no view tests', async () => {
-    await start({}, { where: '{"author":{"$claim":"sub"}}', strictRepeats: true });
-    expect(await insertIn('a', 'b', 'a')).to.deep.equal([200, 'idempotency_key_reused', 200]);
-  });
-
-  it('tell by the log whose a deleted row was, and say that it is gone once it is compacted', async () => {
+  it('tell by the log whose a deleted row was, and refuse a repetition once it is compacted', async () => {
     await start({});
     const { key } = (await insert('1', {})).json;
     await remove(key);
     await ask(node, 'DELETE', `/rpc?key=${key}`, { headers: root });
     expect(await insertIn('b', 'a')).to.deep.equal(['idempotency_key_reused', 200]);
     node.log.compact(await node.log.highWatermarks(), 0);
-    expect((await insert('1', {}, { company: 'b' })).json).to.include({ repeated: true, gone: true });
+    expect(await insertIn('b', 'a')).to.deep.equal(['idempotency_key_reused', 'idempotency_key_reused']);
     expect(node.table.rowCount).to.equal(0);
-  });
-
-  it('refuse a repetition with strictRepeats once the log no longer tells whose the row was', async () => {
-    await start({}, { strictRepeats: true });
-    await remove((await insert('1', {})).json.key);
-    expect(await insertIn('b', 'a')).to.deep.equal(['idempotency_key_reused', 200]);
-    node.log.compact(await node.log.highWatermarks(), 0);
-    expect(await insertIn('b')).to.deep.equal(['idempotency_key_reused']);
   });
 
   it('ask for another retry if the search for a deleted row gets no memory', async () => {

@@ -186,8 +186,17 @@ describe('a view', () => {
     define({ where: '{"company":{"$in":{"$claim":"company"}}}' });
     expect(await keysOf({}, { company: ['b', 'c'] })).to.deep.equal(['b1']);
     expect(await keysOf({}, { company: 'b' })).to.deep.equal(['b1']);
-    define({ where: '{"company":{"$prefix":{"$claim":"company"}}}' });
-    expect((await query({}, { company: '' })).status).to.equal(403);
+  });
+
+  it('ends a claim in $prefix with its separator', async () => {
+    const where = '{"unit":{"$prefix":{"$claim":"company","separator":"/"}}}';
+    await start(
+      { a: { id: 1, unit: 'acme/x/1' }, b: { id: 2, unit: 'acme2/x' }, c: { id: 3, unit: '7/x' } },
+      { where },
+    );
+    expect(await keysOf({}, { company: 'acme' })).to.deep.equal(['a']);
+    expect(await keysOf({}, { company: 7 })).to.deep.equal(['c']);
+    for (const company of ['', 'acme/x', ['acme']]) expect((await query({}, { company })).status).to.equal(403);
   });
 
   it('logs a claim of the wrong kind and misspelt fields once, and tells its client nothing', async () => {

@@ -102,7 +102,11 @@ describe('CONFIG_FILE', () => {
     ]) {
       expect(() => configOf(`tables: { t: { ${settings} } }`), settings).to.throw(FatalError, complaint);
     }
-    expect(() => configOf('tables: { t: {} }', { BITACORA_KEEP_FIELDS: 'id' })).to.throw(FatalError, 'KEEP=rows too');
+    expect(() => configOf('tables: { t: {} }', { KEEP_FIELDS: 'id' })).to.throw(FatalError, 'KEEP=rows too');
+    const beside = (other: string) => () =>
+      configOf(`tables: { t: { keep: rows }, u: ${other} }`, { KEEP_FIELDS: 'id' });
+    expect(beside('{}')).to.throw(FatalError, '"u" would serve all its fields');
+    expect(beside('{ keep: all }')).not.to.throw();
   });
 
   it('loses to variables, which lose to flags, and wins over KAFKA_CONFIG_FILE', () => {
@@ -304,7 +308,10 @@ describe('CONFIG_FILE', () => {
     async function check(...changes: object[]): Promise<string> {
       const view = { table: 'notes', where: { firm }, fields: ['text', 'state'], insert };
       const views = Object.fromEntries(changes.map((change, i) => [`v${i}`, { ...view, ...change }]));
-      writeFileSync(path, JSON.stringify({ tables: { notes: { sizeMax: '100MiB', types: { n: 'number' } } }, views }));
+      writeFileSync(
+        path,
+        JSON.stringify({ tables: { notes: { sizeMax: '100MiB', types: { n: 'number', text: 'text' } } }, views }),
+      );
       const { stdout, notes } = await run(['config', 'check', path]);
       expect(stdout, `${notes}`).to.include('The options are valid');
       return stdout.replace(/ +/g, ' ');
@@ -323,12 +330,13 @@ describe('CONFIG_FILE', () => {
 
     it('gets a warning if one user can fill the table', async () => {
       const half = { bytesMax: '50MiB' };
-      const onlyUpdates = { insert: undefined, update: { fields: ['text'] } };
-      for (const views of [[{}], [half, half], [{ rowsMax: 5, delete: {} }], [onlyUpdates]]) {
+      const all = { bytesMax: '100MiB' };
+      const onlyUpdates = { ...all, insert: undefined, update: { fields: ['text'] } };
+      for (const views of [[all], [half, half], [{ ...all, rowsMax: 5, delete: {} }], [onlyUpdates]]) {
         expect(await check(...views)).to.include('One user can fill table "notes" through "v0"');
       }
-      expect(await check({ rowsMax: 5 }, { insert: undefined, delete: {} })).to.include('One user can fill');
-      for (const view of [{ ...half, delete: {} }, { rowsMax: 5 }, { insert: undefined, delete: {} }]) {
+      expect(await check({ ...all, rowsMax: 5 }, { insert: undefined, delete: {} })).to.include('One user can fill');
+      for (const view of [{}, { ...half, delete: {} }, { ...all, rowsMax: 5 }, { insert: undefined, delete: {} }]) {
         expect(await check(view)).not.to.include('can fill');
       }
     });
@@ -341,12 +349,12 @@ describe('CONFIG_FILE', () => {
           { insert: { ...insert, check: { state: { $gt: '' } } } },
           '"check" of the insert, because it never writes "state"',
         ],
-        [setting({ 'a.b': 1 }, { 'a.b': { $ne: 1 } }), '"set" gives "a.b" the value 1'],
+        [setting({ 'a.b': 1 }, { 'a.b': { $ne: 1, $exists: true } }), '"set" gives "a.b" the value 1'],
         [setting({ firm: null }, { $or: [{ firm }, { open: true }] }), '"set" gives "firm" the value null'],
       ];
       for (const [view, warning] of failing) expect(await check(view)).to.include(warning);
       const passing = [
-        { where: { firm, text: 'x', state: { $ne: 'gone' } } },
+        { where: { firm, text: 'x', state: { $ne: 'gone' } }, mayLack: ['state'] },
         { where: { $or: [{ firm }, { open: true }] } },
         setting({ firm: 7, n: '7', 'a.b': 1 }, { firm, n: 7, 'a.b': 1, a: { $exists: true } }),
       ];
@@ -354,14 +362,15 @@ describe('CONFIG_FILE', () => {
     });
   });
 
-  it('gets warnings from "config check" about the tables that end users may write to', async () => {
+  it('fails "config check" with a right to write that gets around a view', async () => {
     const lines = { table: 'lines', on: { order: 'id' }, fields: ['sku'] };
     const buyer = { table: 'people', key: 'buyer', fields: ['name'] };
     const tables = {
       orders: { relations: { lines, buyer } },
       lines: { indexes: ['order'], sizeMax: '1MiB' },
       people: { sizeMax: '1MiB' },
-      frozen: { readOnly: true },
+      tickets: { relations: { buyer } },
+      frozen: { readOnly: true, topic: 'ice' },
     };
     const mine = {
       table: 'orders',
@@ -369,24 +378,37 @@ describe('CONFIG_FILE', () => {
       fields: ['id'],
       relations: ['lines', 'buyer'],
     };
-    const views = { mine, open: { table: 'orders', fields: ['id'] } };
+    const byKey = { '$record.key': { $prefix: { $claim: 'sub', separator: ':' }, $isKey: true } };
+    const views = {
+      mine,
+      open: { table: 'tickets', fields: ['id'], relations: ['buyer'] },
+      shared: { table: 'tickets', fields: ['id'], relations: ['buyer'], sharedTables: ['people'] },
+      me: { table: 'people', fields: ['name'], where: byKey },
+      cold: { ...mine, table: 'frozen', relations: undefined },
+    };
     const issuers = { a: { url: 'https://a.test', audience: 'x' } };
     writeFileSync(path, JSON.stringify({ accessFile: 'access.txt', issuers, tables, views }));
     const expected = {
-      'jwt:a/sub write:orders/{firm}:': ['orders mine', 'orders sizeMax'],
-      'jwt:a/sub write': ['orders mine', 'lines mine', 'orders sizeMax'],
-      'jwt:a/sub admin:lines': ['lines mine'],
-      'jwt:a/sub read write:people write:frozen write:mine': [],
-      'jwt:a/group=operators admin': [],
-      'certificate write': [],
+      'jwt:a/sub write:orders/{firm}:': 'orders mine',
+      'jwt:a/sub read write:orders/{firm}:': 'orders mine',
+      'jwt:a/sub write': 'orders mine',
+      'jwt:a/sub admin:orders': 'orders mine',
+      'jwt:a/sub write:lines': 'lines mine',
+      'jwt:a/sub write:ice': 'frozen cold',
+      'jwt:a/sub write:tickets/{sub}:\nothers jwt:a/firm read:open': 'tickets open',
+      'certificate write:orders/acme:': 'orders mine',
+      'certificate write:tickets/acme: read:open': 'tickets open',
+      'jwt:a/sub write:people/{sub}: write:frozen/{sub}: write:mine write:tickets/{sub}: read:shared': undefined,
+      'jwt:a/group=staff read write:orders': undefined,
+      'jwt:a/group=operators admin': undefined,
+      'certificate read write:orders/eu:': undefined,
+      'certificate write': undefined,
     };
-    for (const [line, pairs] of Object.entries(expected)) {
+    for (const [line, pair] of Object.entries(expected)) {
       writeFileSync(join(folder, 'access.txt'), `users ${line}`);
-      const { warnings } = JSON.parse((await run(['config', 'check', path, '--json'])).stdout) as {
-        warnings: string[];
-      };
-      const named = warnings.flatMap((each) => /write to table "(\w+)".*?"(\w+)"/.exec(each)?.slice(1).join(' ') ?? []);
-      expect(named, line).to.deep.equal(pairs);
+      const outcome = await run(['config', 'check', path]);
+      const named = /write to table \W+(\w+)\W+ whose fields.*? view \W+(\w+)/.exec(JSON.stringify(outcome));
+      expect([outcome.code, named?.slice(1).join(' ')], line).to.deep.equal([pair ? 1 : 0, pair]);
     }
   });
 
@@ -502,6 +524,8 @@ describe('CONFIG_FILE', () => {
       configOf(first).tableSource!.watch(clock, logger, (tables) => {
         if (namesOf(tables).includes('refused')) throw new FatalError(refusal!);
         events.push(tables.map(({ name, topic, valueFormat }) => `${name}=${topic}/${valueFormat}`).join());
+        if (first.includes('views'))
+          events.push(tables.flatMap(({ views = [] }) => views.map(({ name }) => name)).join());
       });
       return async (text, reads = 2) => {
         if (text === undefined) rmSync(path);
@@ -516,7 +540,8 @@ describe('CONFIG_FILE', () => {
       };
     }
 
-    const refused = 'error: CONFIG_FILE has changed but cannot be used, so the node goes on as before: ';
+    const refused =
+      'error: CONFIG_FILE has changed but cannot be used, so the node only withdraws the views and issuers that differ: ';
 
     it('passes on new tables, but neither a comment nor what one read finds', async () => {
       const save = watching('tables: { a }\n');
@@ -554,6 +579,24 @@ describe('CONFIG_FILE', () => {
         expect(await save(whole.replace('b:', 'c:').replace('"b"', '"c"'))).to.deep.equal(['a=t/auto,c=c/auto']);
       });
     }
+
+    it('withdraws the views that a file with a mistake no longer has unchanged', async () => {
+      const whole = `tables:
+  a: { relations: { r: { table: a, key: k, fields: [x, y] } } }
+views:
+  gone: { table: a, fields: [x] }
+  narrowed: { table: a, fields: [x, z] }
+  including: { table: a, fields: [x], relations: [r] }
+  kept: { table: a, fields: [x] }
+`;
+      const changed = whole.replace('  gone', '  # gone').replace(', y]', ']').replace(', z]', ']');
+      for (const mistake of ['apiPrt: 1', 'apiPort: [1', 'apiPort: "1', 'apiPort: 1\n\tlogLevel: info']) {
+        const save = watching(whole);
+        expect((await save(`${changed}${mistake}\n`)).at(-1), mistake).to.equal('kept');
+        expect((await save(changed)).at(-1)).to.equal('narrowed,including,kept');
+        expect((await save(undefined)).at(-1)).to.equal('');
+      }
+    });
 
     it('keeps other options, and names those that need a restart', async () => {
       const save = watching('apiPort: 1\ntables: { a }\n');

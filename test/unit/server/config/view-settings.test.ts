@@ -56,13 +56,60 @@ describe('the setting "views"', () => {
       }
       expect(check(`firm: { $eq: ${constant} }`)).not.to.throw();
     }
-    expect(check('claim: open, $or: [{ claim: paid }, { note: null }]')).not.to.throw();
+    expect(check('claim: open, $or: [{ claim: paid }, { note: none }]')).not.to.throw();
+  });
+
+  it('refuses a condition that a row passes by lacking the field, unless "mayLack" has that field', () => {
+    const check =
+      (where: string, more = '') =>
+      () =>
+        configOf(`v: { table: orders, fields: [id], where: { ${where} }${more} }`);
+    const negations = [
+      '{ $ne: true }',
+      '{ $nin: [1] }',
+      '{ $not: { $gt: 1 } }',
+      '{ $exists: false }',
+      'null',
+      '{ $in: [1, null] }',
+      '{ $ne: { $claim: c } }',
+    ];
+    for (const where of [
+      ...negations.flatMap((each) => [`a: ${each}`, `b: 1, $or: [{ c: 1 }, { a: ${each} }]`]),
+      'a: { $elemMatch: { hidden: { $ne: true } } }',
+      'a: { $exists: true, $not: { $elemMatch: { user: x } } }',
+    ]) {
+      expect(check(where), where).to.throw(/A row without "a(\.\w+)?" passes.*"mayLack"/);
+      expect(check(where, ', mayLack: [a]'), where).not.to.throw();
+    }
+    for (const where of [
+      'a: { $ne: true, $exists: true }',
+      'a: { $ne: null }',
+      '$and: [{ a: { $ne: 1 } }, { a: { $gt: 0 } }]',
+    ]) {
+      expect(check(where), where).not.to.throw();
+      expect(check(where, ', mayLack: [a]'), where).to.throw('"mayLack" has "a"');
+    }
+    const filtered = tables.replace('fields: [sku] }', 'fields: [sku], where: { sku: { $ne: x } } }');
+    const including = (more: string) => () =>
+      configOf(`v: { table: orders, fields: [id], relations: [lines]${more} }`, {}, filtered);
+    expect(including('')).to.throw('A row without "lines.sku"');
+    expect(including(', mayLack: [lines.sku]')).not.to.throw();
+  });
+
+  it('refuses a condition on the key that a value could meet instead', () => {
+    const check =
+      (guard: string, before = tables) =>
+      () =>
+        configOf(`v: { table: orders, fields: [id], where: { $record.key.id: { $eq: 1${guard} } } }`, {}, before);
+    expect(check('')).to.throw('$isKey: true');
+    for (const guard of [', $isKey: true', ', $isKey: false']) check(guard)();
+    check('', 'tables: { orders: { rows: records } }\n')();
   });
 
   describe('with writes', () => {
     const shop = (on: string, notes = ''): string => `tables:
-  orders: { relations: { notes: { table: notes, on: { ${on} }, fields: [text] } } }
-  notes: { indexes: [order_id, [firm, order_id]], types: { n: number }, ${notes} }
+  orders: { types: { id: integer }, relations: { notes: { table: notes, on: { ${on} }, fields: [text] } } }
+  notes: { indexes: [order_id, [firm, order_id], [region, order_id], [firm, region, order_id], [owner, order_id]], types: { n: number, at: time, order_id: integer, text: text, firm: text, guest: text, owner: text }, ${notes} }
   products: {}
 `;
     const safe = 'firm: firm, order_id: id';
@@ -110,6 +157,51 @@ describe('the setting "views"', () => {
       ] as const) {
         expect(check(rules, shop(safe, notes)), rules).to.throw(reason);
       }
+    });
+
+    it('takes only strict types and repeats', () => {
+      const checkField =
+        (rule: string, notes = '') =>
+        () =>
+          configOf(`v: { table: notes, fields: [n, at, a], update: { ${rule} } }`, {}, shop(safe, notes));
+      for (const field of ['n', 'a']) expect(checkField(`fields: [${field}]`)).to.throw(`type of "${field}" in SQL`);
+      for (const rule of ['fields: [at]', 'fields: [a.b]', 'fields: [a], nested: [a]']) checkField(rule)();
+      checkField('fields: [a]', 'valueFormat: connect')();
+      for (const name of ['strictTypes', 'strictRepeats']) {
+        expect(check(`delete: {}, ${name}: true`)).not.to.throw();
+        expect(check(`delete: {}, ${name}: false`)).to.throw('CHANGELOG.md');
+      }
+    });
+
+    it('demands a link by each field that may be the company, unless the view names it', () => {
+      const both = '{ firm: { $claim: firm }, region: { $claim: region } }';
+      const linked =
+        (on: string, where: string, set: string, more = '') =>
+        () =>
+          configOf(
+            `v: { table: notes, where: ${where}, fields: [order_id], insert: { fields: [order_id], set: ${set} }${more} }`,
+            {},
+            shop(`${on}, order_id: id`),
+          );
+      expect(linked('region: region', both, both)).to.throw('"on: { firm: firm, region: region, order_id: id }"');
+      expect(linked('firm: firm', both, both)).to.throw('"companyField"');
+      expect(linked('region: region', both, both, ', companyField: firm')).to.throw('choose "order_id"');
+      expect(linked('firm: firm', both, both, ', companyField: text')).to.throw('does not require');
+      linked('firm: firm', both, both, ', companyField: firm')();
+      linked('firm: firm, region: region', both, both)();
+      const own = '{ firm: { $claim: firm }, owner: { $claim: sub } }';
+      for (const on of ['firm: firm', 'owner: owner']) linked(on, own, own)();
+      linked('firm: firm', own, both)();
+      expect(linked('region: region', '{ owner: { $claim: sub } }', both)).to.throw('choose "order_id"');
+      const other =
+        '\n  w: { table: notes, fields: [text], where: { region: { $claim: region }, owner: { $claim: sub } } }';
+      expect(() =>
+        configOf(
+          `v: { table: notes, where: ${both}, fields: [owner], update: { fields: [owner] } }${other}`,
+          {},
+          shop(safe),
+        ),
+      ).to.throw('the view "w"');
     });
 
     it('refuses a writable field at either end of a relation that does not link by the company', () => {
@@ -175,6 +267,9 @@ describe('the setting "views"', () => {
       ['v: { table: orders, fields: [id], relations: [nothing] }', 'no relation "nothing"'],
       ['v: { table: orders, fields: [id], where: { $claim: filter } }', 'must be an object'],
       ['v: { table: orders, fields: [id], where: { a: { $claim: a, $ne: 1 } } }', 'stands alone'],
+      ['v: { table: orders, fields: [id], where: { a: { $prefix: { $claim: a } } } }', 'separator: "/"'],
+      ['v: { table: orders, fields: [id], where: { a: { $contains: { $claim: a } } } }', 'would also match'],
+      ['v: { table: orders, fields: [id], where: { a: { $claim: a, separator: x } } }', 'stands alone'],
       ['v: { table: orders, fields: [id], where: { $search: x } }', 'cannot have $search'],
       ['v: { table: orders, fields: [id], where: { at: { $gt: { $now: -1h } } } }', 'cannot follow the clock'],
     ] as const) {
@@ -185,5 +280,6 @@ describe('the setting "views"', () => {
     }
     const records = { KAFKA_TOPIC: 'events', ROWS: 'records' };
     expect(() => configOf('v: { table: events, fields: [id, $record] }', records, '')).to.throw('Name its parts');
+    expect(() => configOf('v: { table: events, fields: [id, $record.value] }', records, '')).to.throw('broken JSON');
   });
 });

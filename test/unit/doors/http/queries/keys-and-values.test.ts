@@ -145,17 +145,6 @@ describe('the paths of keys and bare values', () => {
     expect(await query({ where }, 'v')).not.to.have.property('hints');
   });
 
-  it('cause a warning in the log if a value poses as a key to the "where" of a view', async () => {
-    const views = Object.entries({ guarded: { $isKey: true }, trusting: {} }).map(([name, guard]) => {
-      const where = J({ [region]: { $eq: 'north', ...guard } });
-      return new NamedView({ name, fields: ['n'], where, relations: [] });
-    });
-    await start([[sale(1)[0], J({ n: 1, [region]: 'north' })]], 'json', { key: 'json', views });
-    for (const { name } of views) expect(await query({}, name)).not.to.have.property('hints');
-    await until(() => node.complaints.some((line) => /trusting.*instead of their key.*\$isKey/.test(line)));
-    expect(node.complaints.join()).not.to.include('guarded');
-  });
-
   it('get a hint in "fields", which returns no part of a key', async () => {
     await start(sales, 'json', { key: 'json' });
     expect(await query({ fields: [region] })).to.nested.include({ 'hints[0].field': region });

@@ -1,0 +1,35 @@
+import type { Includable, PlannedInclude } from '../query/include-plan.ts';
+import { NamedView } from '../query/named-view.ts';
+import type { ViewGuard } from '../runtime/view-guards.ts';
+import { includesOf } from './includable.ts';
+import { type TableSettings, takesWrites } from './table-settings.ts';
+
+type Plan = readonly PlannedInclude<Includable>[];
+
+/** Lists, for each view, the tables whose fields decide what it shows. */
+export function guardsOf(tables: readonly TableSettings[]): ViewGuard[] {
+  const byName = new Map(tables.map((table) => [table.name, table]));
+  return tables.flatMap(({ name: own, views = [] }) =>
+    views.flatMap((settings) => {
+      const { name: view, hasClaims, where } = new NamedView(settings);
+      const unshared = (plan: Plan): Plan => plan.filter(({ source }) => !settings.sharedTables?.includes(source.name));
+      const reachedBy = (plan: Plan): string[] =>
+        unshared(plan).flatMap(({ source, include }) => [source.name, ...reachedBy(include)]);
+      const guardsAt = (table: string, selectsRows: boolean, plan: Plan): ViewGuard[] => {
+        // A look-up by key trusts no field of the row that it finds.
+        const inner = unshared(plan).flatMap(({ source, link, where: filter, include }) =>
+          guardsAt(source.name, link.by === 'on' || filter !== undefined, include),
+        );
+        const linked = reachedBy(plan);
+        if (linked.length === 0 && !(hasClaims && selectsRows)) return inner;
+        const found = byName.get(table)!;
+        const reached = [...new Set(hasClaims ? [table, ...linked] : linked)];
+        return [{ view, hasClaims, table, topic: found.topic, takesWrites: takesWrites(found), reached }, ...inner];
+      };
+      const testsValue = where.example.fields.some(
+        ({ path, json }) => where.claimed.includes(path.name) && (!path.readsKey || json.includes('"$isKey":false')),
+      );
+      return guardsAt(own, testsValue, includesOf(settings, own, byName));
+    }),
+  );
+}

@@ -1,0 +1,84 @@
+import { grantsNaming } from './grant-index.ts';
+import { groupBy } from './maps.ts';
+
+/**
+ * Names a table whose fields decide what a view shows. A right to write goes by keys, so whoever has one can choose
+ * these fields. It is plain data, so that it can be sent to the broker's thread.
+ */
+export interface ViewGuard {
+  readonly view: string;
+  readonly hasClaims: boolean;
+  readonly table: string;
+  readonly topic: string;
+  /** Whether the node takes writes to the table. The embedded broker takes them anyway, from rights without a prefix. */
+  readonly takesWrites: boolean;
+  /** Lists the tables whose rows a writer could reach through the view. */
+  readonly reached: readonly string[];
+}
+
+/** The members of a `Grant` of the access file that matter here. */
+interface Grant {
+  readonly right: string;
+  readonly table: string | undefined;
+  readonly prefix: string;
+  readonly claims?: readonly unknown[];
+}
+
+/** The members of a line of the access file that matter here. Only a line for JWTs has a `condition`. */
+interface Entry {
+  readonly name: string;
+  readonly grants: readonly Grant[];
+  readonly condition?: { readonly issuer: string };
+}
+
+/** Returns why each of these lines of the access file cannot go with the views. It leaves out those that can. */
+export function conflictsOf(entries: readonly Entry[], guards: readonly ViewGuard[]): Map<Entry, string> {
+  const byTable = groupBy(guards, ({ table }) => table);
+  const byTopic = groupBy(guards, ({ topic }) => topic);
+  const conflicts = new Map<Entry, string>();
+  for (const entry of guards.length === 0 ? [] : entries) {
+    const guard = entry.grants
+      .filter((grant) => grants(grant, 'write'))
+      .flatMap(({ table }) => (table === undefined ? guards : [byTable, byTopic].flatMap((by) => by.get(table) ?? [])))
+      .find((each) => evades(entry, each, entries));
+    if (guard === undefined) continue;
+    const { table, view, reached, hasClaims } = guard;
+    const cure = hasClaims
+      ? `If the line is for staff or a service, give it "${reached.map((name) => `read:${name}`).join(' ')}", and no claim in the prefix of that right.`
+      : `If all users may see and link to all rows of ${reached.map((name) => `"${name}"`).join(', ')}, say so in the view's "sharedTables".`;
+    conflicts.set(
+      entry,
+      `"${entry.name}" may write to table "${table}", whose fields decide what view "${view}" shows. Even with a prefix, a user could choose these fields to reach the rows of others, or add to them. Remove that right, and let users write through a view (docs/VIEWS.md#writes). ${cure}`,
+    );
+  }
+  return conflicts;
+}
+
+/** Whether the line's right to write lets a client read or add rows that the view keeps from it. */
+function evades(entry: Entry, guard: ViewGuard, entries: readonly Entry[]): boolean {
+  const writes = [
+    ...grantsFor(entry, 'write', guard.table).filter((grant) => guard.takesWrites || isWhole(grant)),
+    ...grantsFor(entry, 'write', guard.topic).filter(isWhole),
+  ];
+  if (writes.length === 0) return false;
+  const issuer = entry.condition?.issuer;
+  const readsAll = guard.reached.every((table) => grantsFor(entry, 'read', table).some(isWhole));
+  // A token of the file that writes the whole table is a service. It has no claims, and so cannot use such a view.
+  if (writes.some(isWhole)) return guard.hasClaims && issuer !== undefined && !readsAll;
+  if (guard.hasClaims) return !readsAll || writes.some(({ claims }) => claims?.length);
+  // A JWT has the rights of all lines that match it.
+  const own = issuer === undefined ? [entry] : entries.filter((each) => each.condition?.issuer === issuer);
+  return !readsAll && own.some((each) => grantsFor(each, 'read', guard.view).length > 0);
+}
+
+function grantsFor(entry: Entry, right: 'read' | 'write', table: string): Grant[] {
+  return [table, undefined].flatMap((name) => grantsNaming(entry.grants, name)).filter((each) => grants(each, right));
+}
+
+function grants(grant: Grant, right: 'read' | 'write'): boolean {
+  return grant.right === right || grant.right === 'admin';
+}
+
+function isWhole({ prefix, claims }: Grant): boolean {
+  return prefix === '' && !claims?.length;
+}
