@@ -148,6 +148,8 @@ export class Replicated<M extends Machine> extends Openable {
    */
   async propose(command: CommandOf<M>): Promise<ResultOf<M>> {
     if (this.isClosed) throw new BitacoraError('shutting_down', 'This member was closed.');
+    const { whyNoWrites } = this.#follower;
+    if (whyNoWrites !== undefined) throw new BitacoraError('read_only', `Nothing was written: ${whyNoWrites}.`);
     const value = asBuffer(await this.#command.encode(command));
     this.#proposed += 1;
     const key = Buffer.alloc(idBytes);

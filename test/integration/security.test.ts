@@ -5,6 +5,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import kafkajs from 'kafkajs';
+import { kafkaSettings } from '../../src/embed/kafka-settings.ts';
+import { replicate } from '../../src/embed/replicate.ts';
 import { stepsOf } from '../support/judges/code-blocks.ts';
 import { Reader } from '../support/judges/reader.ts';
 import { type OwnKafka, onKafkaOnly, ownKafka } from '../support/kafka/kafka.ts';
@@ -131,6 +133,55 @@ describe('a Kafka that asks for TLS and a login', () => {
     await node.until(async () => node.output.includes('this node works alone'));
     expect(node.output.match(/this node works alone/g)).to.have.length(1);
     expect(await problemsAbout(kafka, topic, node)).to.deep.equal([]);
+  });
+
+  describe('for a user with few rights', () => {
+    const { READ, WRITE, DESCRIBE_CONFIGS } = AclOperationTypes;
+    const login = () => ({ ...secure, KAFKA_SASL_USERNAME: 'bob', KAFKA_SASL_PASSWORD: 'just looking' });
+    const run = async (argv: readonly string[], input: string) => (await runCli(kafka, argv, input, login())).stderr;
+
+    async function topicWith(operations: readonly number[], settings: Parameters<typeof createTopic>[2]) {
+      const topic = freshTopicName('few-rights');
+      await createTopic(kafka, topic, settings);
+      const bob = { resourceType: AclResourceTypes.TOPIC, resourceName: topic, principal: 'User:bob', host: '*' };
+      const rule = { resourcePatternType: ResourcePatternTypes.LITERAL, permissionType: AclPermissionTypes.ALLOW };
+      const acl = operations.map((operation) => ({ ...bob, ...rule, operation }));
+      await withAdmin(kafka, (admin) => admin.createAcls({ acl }));
+      return topic;
+    }
+
+    it('serves reads without DescribeConfigs, and takes writes only with ALLOW_RETENTION', async () => {
+      const topic = await topicWith([READ, WRITE], { config: { 'cleanup.policy': 'compact' } });
+      await produceRaw(kafka, topic, [{ key: 'a', value: '1' }]);
+      const node = await (await start({ ...login(), KAFKA_TOPIC: topic })).ready();
+      expect(await (await node.fetch('/rpc?key=a')).json()).to.include({ value: '1' });
+      const refusal = await (await node.fetch('/rpc?key=a&value=2', { method: 'PUT' })).text();
+      expect(refusal).to.match(/read_only.*DescribeConfigs.*ALLOW_RETENTION/);
+      expect(await run(['load', '-', '--topic', topic], '{"key":"a","value":2}\n')).to.include('DescribeConfigs');
+      const allowing = await (await start({ ...login(), KAFKA_TOPIC: topic, ALLOW_RETENTION: 'true' })).ready();
+      expect((await allowing.fetch('/rpc?key=a&value=2', { method: 'PUT' })).status).to.equal(200);
+    });
+
+    it('takes no command for a state machine without DescribeConfigs', async () => {
+      const topic = await topicWith([READ, WRITE], { config: { 'retention.ms': '-1' } });
+      const machine = () => ({ apply: (command: number) => command });
+      const member = await replicate({ ...kafkaSettings(login()), topic, machine });
+      try {
+        expect(await member.propose(1).catch(String)).to.include('DescribeConfigs');
+      } finally {
+        await member.close();
+      }
+    });
+
+    it('lets produce place keys with the right to read the topic, or else by --partitioner', async () => {
+      const blind = await topicWith([WRITE, DESCRIBE_CONFIGS], { partitions: 2 });
+      const readable = await topicWith([READ, WRITE, DESCRIBE_CONFIGS], { partitions: 2 });
+      await produceRaw(kafka, blind, [{ key: 'a', value: '1' }]);
+      const produce = (...argv: string[]) => run(['produce', '-K', '=', ...argv], 'a=1\n');
+      expect(await produce(blind)).to.include('--partitioner');
+      expect(await produce(blind, '--partitioner', 'crc32')).to.include('1 record written');
+      expect(await produce(readable)).to.include('1 record written');
+    });
   });
 
   it("has two topics joined by README.md's command, for a user who may only read them [release]", async function () {

@@ -1,5 +1,5 @@
 import { asLogError } from '../../kafka/connection/client-error.ts';
-import { unfit } from '../../kafka/follow/topic-guard.ts';
+import { unfit, whyUnchecked } from '../../kafka/follow/topic-guard.ts';
 import type { Log, TopicDescription } from '../../kafka/log.ts';
 import { systemClock, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, rootMessage } from '../../runtime/errors.ts';
@@ -171,7 +171,7 @@ export class RunningStream extends Openable {
       const refusal = isNew ? await start.checkNewTable() : undefined;
       // The table's topic must not have retention. If Kafka deleted a result, the key would start again from the
       // initial value.
-      const whyUnfit = found && unfit(found, { retention: { isAllowed: false } });
+      const whyUnfit = found && (unfit(found, { retention: { isAllowed: false } }) ?? whyUnchecked(found));
       if (whyUnfit !== undefined) throw new BitacoraError('topic_unusable', whyUnfit);
       this.#table = await openTable({ kafka, topic: target, value: results, createWithPartitions: partitions });
       if (refusal !== undefined) throw refusal;
