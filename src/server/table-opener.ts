@@ -88,7 +88,6 @@ export function tableOpener(parts: OpenerParts): Opener {
       packs: settings.pack ?? (rights && packGuardOf(settings, { ...rights, logger })),
       indexes: settings.indexes,
       columns: settings.columns,
-      strictColumns: settings.strictColumns,
       optionalFields: settings.optionalFields,
       snapshots: intervalMs === 0 ? undefined : { ...paths, intervalMs },
       peers: cluster,

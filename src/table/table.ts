@@ -99,7 +99,6 @@ export interface TableParts extends Omit<Basics, 'format'>, Omit<WritesOptions, 
   readonly indexes?: IndexList | undefined;
   /** The fields whose columns are built before the table is ready. */
   readonly columns?: readonly string[] | undefined;
-  readonly strictColumns?: boolean | undefined;
   readonly optionalFields?: readonly string[] | undefined;
   /** The name of the table. By default, it is the name of the topic. */
   readonly name?: string;
@@ -149,8 +148,6 @@ export class Table implements Service, TableHooks {
   readonly log: TableLog['log'];
   readonly openLog: TableParts['openLog'];
   readonly recordsAuthors: boolean;
-  /** Whether SQL takes a value that does not fit its declared type for NULL. */
-  readonly hasStrictColumns: boolean;
   readonly optionalFields: readonly string[] | undefined;
   readonly splitKeys: SplitKeys;
   readonly queryLog: QueryLog;
@@ -235,7 +232,6 @@ export class Table implements Service, TableHooks {
     this.heldWatches = new HeldWatches(this);
     this.log = log;
     this.openLog = parts.openLog;
-    this.hasStrictColumns = parts.strictColumns ?? false;
     this.optionalFields = parts.optionalFields;
     this.recordsAuthors = parts.recordsAuthors ?? false;
     this.queryLog = new QueryLog({ ...parts, table: this.name, indexes, rowCount: () => this.rowCount });
