@@ -292,6 +292,15 @@ export class Cluster implements Service, Peers {
       .map(({ id }) => id);
   }
 
+  /** Lists the default table of each ready node, which is the first one in its health report. */
+  get defaultTables(): readonly { readonly id: string; readonly table: string }[] {
+    return [...this.#peers.values()].flatMap(({ id, health, reach }) => {
+      const [table] = (reach === 'reachable' && health?.ready && health.named?.keys()) || [];
+      // JavaScript puts a name of digits first in any object, so its place tells nothing.
+      return table === undefined || /^\d+$/.test(table) ? [] : [{ id, table }];
+    });
+  }
+
   /** Checks the health of all other nodes now. */
   async askAll(): Promise<void> {
     const { membership, clock } = this.#options;

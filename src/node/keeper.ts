@@ -6,12 +6,14 @@ import type { Logger } from '../runtime/logger.ts';
 import { type Trouble, trouble, troublesOf } from '../runtime/troubles.ts';
 import type { MemoryBudget } from '../table/memory/memory-budget.ts';
 import type { Table } from '../table/table.ts';
+import type { LastServed } from './last-served.ts';
 import type { Opener } from './opener.ts';
 import { Reading } from './reading.ts';
 import { type Occasion, Slot, type SlotHost } from './slot.ts';
 import { SwapCatchUp } from './swaps/catch-up.ts';
 import { Changeover } from './swaps/changeover.ts';
 import type { HandoverOptions } from './swaps/handover.ts';
+import type { LossCheck } from './swaps/loss-check.ts';
 import type { Register } from './swaps/register.ts';
 import type { TableList, TableSettings, TableSource } from './table-settings.ts';
 import { Tables } from './tables.ts';
@@ -23,6 +25,8 @@ export interface TableKeeperOptions {
   readonly cluster: HandoverOptions['cluster'];
   /** The register, or undefined if the tables do not come from a file. The keeper stops it. */
   readonly register: Register | undefined;
+  readonly lossCheck?: Pick<LossCheck, 'whyHeld'>;
+  readonly lastServed?: Pick<LastServed, 'topicOf' | 'note'>;
   readonly memory: Pick<MemoryBudget, 'setGuest'>;
   /** Whether READ_ONLY is set for the whole node. */
   readonly isReadOnly: boolean;
@@ -89,13 +93,14 @@ export class TableKeeper implements Service {
   #isStarting = true;
 
   constructor(options: TableKeeperOptions) {
-    const { list, cluster, register, readTimeoutMs: graceMs, clock, logger } = options;
+    const { list, cluster, register, lossCheck, lastServed, readTimeoutMs: graceMs, clock, logger } = options;
     this.#options = options;
     this.#list = list;
     const catchUp = register && new SwapCatchUp(() => this.#learn(register), clock);
     this.#catchUp = catchUp;
     this.#host = {
-      handover: register && catchUp && { register, catchUp, cluster, clock },
+      handover: register && catchUp && { register, catchUp, cluster, lastServed, clock },
+      lossCheck,
       isLoading: () => this.#isLoading,
       ownId: cluster.ownId,
       graceMs,
@@ -159,6 +164,7 @@ export class TableKeeper implements Service {
     this.#isStopped = true;
     this.#options.source?.stop();
     this.#cancel();
+    this.#noteServed();
     for (const hurry of this.#hurries.values()) hurry.abort();
     await Promise.all([...this.#readings.map((reading) => reading.stop()), ...this.#closing.values()]);
     await this.#options.register?.stop();
@@ -289,10 +295,22 @@ export class TableKeeper implements Service {
       logger.info(`ready: table "${table.name}" (${table.rowCountText})`);
     }
     this.#changeover.advance();
+    this.#noteServed();
     this.#isStarting &&= [...this.#slots.values()].some(
       ({ serving }) => !['serving', 'refused'].includes(serving.table.status().state),
     );
     this.#cancel = clock.after(advanceEveryMs, () => this.#advance());
+  }
+
+  /** Remembers the tables for the next start. A table counts from when it is served, so a mistyped name never does. */
+  #noteServed(): void {
+    const { lastServed } = this.#options;
+    const served = this.#list.flatMap(({ name }) => {
+      const { table } = this.#slots.get(name)!.serving;
+      const topic = table.replica.hasCaughtUp ? table.topic : lastServed?.topicOf(name);
+      return topic === undefined ? [] : [{ name, topic }];
+    });
+    if (served[0]?.name === this.#list[0].name) lastServed?.note(served);
   }
 
   #open(slot: Slot, settings: TableSettings, occasion: Occasion): Reading {

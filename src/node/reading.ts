@@ -40,10 +40,10 @@ export class Reading {
 
   /** Whether the new settings can be applied to the table as it is in memory. If not, the topic must be read again. */
   fits(settings: TableSettings): boolean {
-    const { readOnly, sizeMax, keepPast, indexes, columns, relations, views } = settings;
+    const { readOnly, sizeMax, keepPast, indexes, columns, relations, views, acceptLossOf } = settings;
     return isDeepStrictEqual(
-      { ...this.settings, readOnly, sizeMax, keepPast, indexes, columns, relations, views },
-      { ...settings, sizeMax, keepPast, views },
+      { ...this.settings, readOnly, sizeMax, keepPast, indexes, columns, relations, views, acceptLossOf },
+      { ...settings, sizeMax, keepPast, views, acceptLossOf },
     );
   }
 
@@ -89,6 +89,11 @@ export class Reading {
    */
   set hasMetrics(isShown: boolean) {
     this.#options.opened.metrics.isHidden = !isShown;
+  }
+
+  /** Aborts when the topic is closed, or the node stops. */
+  get signal(): AbortSignal {
+    return this.#ending.signal;
   }
 
   start(): void {

@@ -5,6 +5,7 @@ import type { Logger } from '../runtime/logger.ts';
 import { type Trouble, trouble } from '../runtime/troubles.ts';
 import type { Reading } from './reading.ts';
 import { abandonedAfterMs, Handover, type HandoverOptions, missingTopic } from './swaps/handover.ts';
+import type { Former, LossCheck } from './swaps/loss-check.ts';
 import type { TableSettings } from './table-settings.ts';
 import type { SwapStatus } from './tables.ts';
 
@@ -28,6 +29,7 @@ export interface SlotHost {
    * changes a topic.
    */
   readonly handover: HandoverOptions | undefined;
+  readonly lossCheck?: Pick<LossCheck, 'whyHeld'> | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   open(slot: Slot, settings: TableSettings, occasion: Occasion): Reading;
@@ -78,6 +80,8 @@ export class Slot {
   /** Topics that were served before, each with the time at which some node last served it. */
   readonly #outgoing = new Map<Reading, number>();
   #others: readonly Standing[] = [];
+  /** The reason why a topic is not served, if the table would lose data by it. */
+  readonly #losses = new WeakMap<Reading, string | undefined>();
   #loggedFailure: string | undefined;
   /** When the table last began to refuse writes because of a swap. */
   #stoppedAtMs = 0;
@@ -91,6 +95,7 @@ export class Slot {
         return this.next === undefined && this.#dissenter === undefined;
       },
       isLoaded: () => this.serving.table.status().ready && !host.isLoading(),
+      whyLoses: (former: Former) => this.#whyLoses(this.serving, former),
     };
     this.#handover = host.handover && new Handover(settings.name, settings.topic, host.handover, situation);
     this.serving = host.open(this, settings, occasion);
@@ -131,10 +136,38 @@ export class Slot {
     // at its start (`isSwap`), or if the topic is not named like the table.
     const mayBeLoaded = topic !== this.name || this.#handover?.isSwap;
     const delay = why ?? (mayBeLoaded ? await reading.whyNotLoaded() : undefined);
-    if (delay !== undefined || !exists || this.#handover?.hasServed(topic) !== false) return delay;
+    if (delay !== undefined || this.#handover?.hasServed(topic) !== false) return delay;
+    const loss = await this.#whyLoses(reading, this.#handover.former);
+    if (loss !== undefined || !exists) return loss;
     return this.#handover.open(topic)
       ? undefined
       : 'the table has just been given another topic, here or at another node';
+  }
+
+  /** Returns why the table must not have the topic of `reading` in place of `former`. Rejects with a `BitacoraError`. */
+  async #whyLoses(reading: Reading, former: Former | undefined): Promise<string | undefined> {
+    const { lossCheck } = this.#host;
+    const unfinished = former && lossCheck && (await reading.whyNotLoaded());
+    const loss = former && !unfinished ? await lossCheck?.whyHeld(former, reading.settings, reading.signal) : undefined;
+    this.#losses.set(reading, loss);
+    return unfinished ?? loss;
+  }
+
+  /**
+   * Whether the swap loses nothing, and memory has all of the new topic. Await it after `canSwitch`, and just before
+   * the switch.
+   */
+  async isSwitchSafe(): Promise<boolean> {
+    const incoming = this.#incoming;
+    if (incoming === undefined) return true;
+    try {
+      const why = await this.#whyLoses(incoming, this.#handover!.former);
+      // Call `isWhole` in any case, because it keeps the table's status up to date with a load.
+      return (await incoming.isWhole()) && why === undefined;
+    } catch (error) {
+      if (error instanceof BitacoraError) return false;
+      throw error;
+    }
   }
 
   /**
@@ -161,8 +194,7 @@ export class Slot {
 
   /**
    * Whether the table may switch to the new topic of its swap. Just before the switch, the caller must also await
-   * `Reading.isWhole`. That method reads the topic's last records, and checks that no `bitacora load` into the topic is
-   * unfinished.
+   * `isSwitchSafe`.
    */
   get canSwitch(): boolean {
     return this.#incoming !== undefined && this.#whyNotSwitch(this.#incoming) === undefined;
@@ -273,9 +305,11 @@ export class Slot {
     const { topic, state, reason } = this.status ?? {};
     const { whyNoWrites } = this;
     const withOwn = (own: Trouble): Trouble[] => [...table.troubles, { ...own, table: this.name }];
-    if (state === 'failed') {
-      return withOwn(trouble('swap_failed', `the table cannot switch to topic "${topic}": ${reason}`));
-    }
+    const failed = (to: string, why: string) =>
+      withOwn(trouble('swap_failed', `the table cannot switch to topic "${to}": ${why}`));
+    if (state === 'failed') return failed(topic!, reason!);
+    const loss = this.#incoming === undefined ? this.#losses.get(this.serving) : undefined;
+    if (loss !== undefined) return failed(table.topic, loss);
     const isLong = this.#host.clock.monotonicMs() - this.#stoppedAtMs > longStopMs;
     if (whyNoWrites === undefined || settings.readOnly || state === 'reading' || !isLong) return table.troubles;
     const wait = this.#incoming === undefined ? '' : ` The swap waits: ${reason}`;
@@ -345,10 +379,10 @@ export class Slot {
     if (state === 'refused') return { state: 'failed', reason };
     if (!table.isReadyHere) return { state: 'reading', reason: reason ?? 'the node is sorting the keys', progress };
     if (isBuildingIndexes(incoming)) return { state: 'reading', reason: 'the node is building the indexes' };
-    const lost = this.#lostIndex(incoming);
+    const lost = this.#lostIndex(incoming) ?? this.#losses.get(incoming);
     if (lost !== undefined) return { state: 'failed', reason: lost };
     const why = this.#whyNotSwitch(incoming) ?? this.#host.whyHeld(this.name);
-    return { state: 'waiting', reason: why ?? 'the node is reading the last records' };
+    return { state: 'waiting', reason: why ?? 'the node is comparing both topics' };
   }
 
   #whyNotSwitch(incoming: Reading): string | undefined {

@@ -17,6 +17,8 @@ export interface TableSettings {
   /** Lists the entries of `views` in CONFIG_FILE that name this table. It is absent if there are none. */
   readonly views?: readonly ViewSettings[] | undefined;
   readonly topic: string;
+  /** The topic whose rows and writes a swap may lose. */
+  readonly acceptLossOf?: string | undefined;
   readonly keyFormat: FormatName;
   readonly valueFormat: FormatName;
   readonly rows: 'keys' | 'records';

@@ -15,7 +15,9 @@ import { SchemaRegistry } from '../formats/registry.ts';
 import { KafkaClient, type KafkaClientOptions } from '../kafka/client.ts';
 import { Access } from '../node/access.ts';
 import { TableKeeper } from '../node/keeper.ts';
+import { defaultTableCheck, LastServed } from '../node/last-served.ts';
 import { Preparation } from '../node/preparation.ts';
+import { LossCheck } from '../node/swaps/loss-check.ts';
 import { Register } from '../node/swaps/register.ts';
 import { namesIn } from '../node/table-settings.ts';
 import type { Tables } from '../node/tables.ts';
@@ -136,6 +138,8 @@ export function createNode(
   if (isProgram) memory.working.account.onLoad = fitHeapTo;
   const rights: OpenerParts['rights'] = { entries: () => access?.file?.entries, tables: () => keeper.list };
   const open = tableOpener({ config, kafka, broker, registry, cluster, memory, rights, clock, logger, metrics });
+  const lastServed = new LastServed(config, logger);
+  const defaultTable = defaultTableCheck(config, lastServed, cluster, onFatal);
   const keeper = new TableKeeper({
     list: config.tables,
     source: config.tableSource,
@@ -155,6 +159,8 @@ export function createNode(
           self: membership.registry === 'topic' ? undefined : self,
         })
       : undefined,
+    lossCheck: new LossCheck({ kafka, timeoutMs: config.writeTimeoutMs, clock, logger }),
+    lastServed,
     isReadOnly: config.readOnly,
     readTimeoutMs: config.readTimeoutMs,
     cluster,
@@ -327,6 +333,7 @@ export function createNode(
       ]),
       ...(threads === undefined ? [] : [step('ports of reader threads', { drain: () => threads.drain() })]),
       step('membership', { run: () => cluster.run(), drain: leave }),
+      defaultTable,
     ],
     logger,
     { ...stopLimits, clock },

@@ -439,7 +439,8 @@ describe('include', function () {
 
     nodes.configure({ orders: own });
     await until(async () => (await tableAt(node, 'customers')) === undefined, { what: 'its end' });
-    nodes.configure({ orders: { ...own, relations: { customer } }, customers: await table({ a1: { name: 'Ada' } }) });
+    const later = await table({ a1: { name: 'Ada' } });
+    nodes.configure({ orders: { ...own, relations: { customer } }, customers: later });
     await until(async () => (await get('o1', 'customer')).included?.customer?.name === 'Ada', { what: 'the row' });
     const seen = new Set<string>();
     let isOver = false;
@@ -449,7 +450,7 @@ describe('include', function () {
         seen.add(code ?? included.customer?.name);
       }
     })();
-    nodes.configure({ orders: own, customers, ...others });
+    nodes.configure({ orders: own, customers: { ...customers, acceptLossOf: later.topic }, ...others });
     await settledOn([node], 'customers', customers.topic);
     nodes.configure({ orders: own });
     await until(() => seen.has('table_unknown'), { what: 'the end of the table' });

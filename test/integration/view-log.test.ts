@@ -97,7 +97,10 @@ describe('a view over the log', function () {
     expect(await outcomeOf(changing({ v: { ...view, fields: ['n'] } }))).to.equal('1 access_denied');
     const { after } = await ask({ limit: 1 });
     const swap = (): Promise<unknown> => {
-      configure({ v: { ...view, fields: ['n'] } }, { other, events: { topic: `${topic}-next`, rows: 'records' } });
+      configure(
+        { v: { ...view, fields: ['n'] } },
+        { other, events: { topic: `${topic}-next`, rows: 'records', acceptLossOf: topic } },
+      );
       return until(() => node.openTables.find('events').topic !== topic, { what: 'the swap' });
     };
     expect(await outcomeOf(swap)).to.equal('1 access_denied');

@@ -150,13 +150,25 @@ describe('a rule holds at every door', () => {
     expect([await redis.hgetall(id), await redis.hset('other', 'a', 1)]).to.deep.equal([{ price: '5' }, 1]);
   });
 
-  it('lets a transaction replace a hash that is older than the row with its binary key', async () => {
-    const { redis } = await start([], { KEY_FORMAT: 'long' });
-    await redis.hset('7', 'a', 1);
-    await produceRaw(stage.broker, topic, [{ key: Buffer.from('0000000000000007', 'hex'), value: '{"price":5}' }]);
-    await cluster!.catchUp();
-    await redis.multi().del('7').hset('7', 'b', 2).exec();
-    expect(await redis.hgetall('7')).to.deep.equal({ b: '2' });
+  it('refuses writes under the text of a binary key, unless a value is stored under that text', async () => {
+    const long = (id: number) => Buffer.from(id.toString(16).padStart(16, '0'), 'hex');
+    const rows = [42, 7].map((id) => ({ key: long(id), value: '{"price":5}' }));
+    const doors = await start([...rows, { key: '7', value: 'text' }], { KEY_FORMAT: 'long' });
+    const { redis } = doors;
+    const missing = [
+      redis.set('42', 'x'),
+      redis.set('43', 'x'),
+      redis.mset(long(1), 'x', '42', 'x'),
+      redis.del('42'),
+      redis.expire('42', 1),
+      redis.hdel('42', 'price'),
+      redis.incr('42'),
+    ];
+    for (const error of await Promise.all(missing.map(failureOf))) expect(String(error)).to.include('WRONGTYPE');
+    expect(await failureOf((await doors.avro()).put('42', 'x'))).to.include({ code: 'key_ambiguous' });
+    expect(await rawRecords(stage.broker, topic)).to.have.length(3);
+    expect([await redis.del('43'), await redis.get('7'), await redis.del('7')]).to.deep.equal([0, 'text', 1]);
+    expect([await redis.hget('7', 'price'), await redis.del(long(42))]).to.deep.equal(['5', 1]);
   });
 
   it('keeps a hash a JSON object', async () => {

@@ -23,8 +23,6 @@ export interface Command {
   readonly isWriteOnly?: (args: readonly Buffer[]) => boolean;
   /** Whether the command reads values as JSON objects. */
   readonly readsFields?: true;
-  /** Whether the command may create a hash under its last key, if that has no value. */
-  readonly createsHash?: true;
   /** Whether the command runs immediately even after MULTI, instead of being queued. EXEC is such a command. */
   readonly isAtOnce?: true;
   /**

@@ -37,8 +37,6 @@ export interface Run {
   readonly commands: readonly (readonly [name: string, args: readonly Buffer[]])[];
   readonly watched: readonly Watched[];
   readonly version: Version;
-  /** See `Keyspace.rowTexts`. Owners of earlier releases ignore this member. */
-  readonly rowTexts?: readonly Buffer[];
 }
 
 const runnable = new Map([
@@ -64,19 +62,17 @@ export function runOperationOf(limits?: Limits): Operation<Run, readonly Buffer[
 }
 
 function isRun(args: unknown): boolean {
-  const { commands, watched, version, rowTexts = [] } = (args ?? {}) as Run;
+  const { commands, watched, version } = (args ?? {}) as Run;
   const isCommand = (each: Run['commands'][number]): boolean => {
     const [name, list] = Array.isArray(each) ? each : [];
     const command = runnable.get(name!);
     return command !== undefined && Array.isArray(list) && list.every(Buffer.isBuffer) && fits(command, list);
   };
   if (!Array.isArray(commands) || !commands.every(isCommand) || (version !== 2 && version !== 3)) return false;
-  if (!Array.isArray(rowTexts) || !rowTexts.every(Buffer.isBuffer)) return false;
   return Array.isArray(watched) && watched.every(isKeyed) && allOf(declaredBy(args as Run)).length > 0;
 }
 
 function applyAll(keys: Keyspace, run: Run): Buffer[] {
-  keys.rowTexts = run.rowTexts;
   const apply = applier(keys, run.commands.length);
   const isLate = run.commands.length > 1 ? timeLimit(keys) : undefined;
   return requestsOf(run).map((request, i) => {

@@ -62,24 +62,12 @@ export async function runTogether(
   if (requests.reduce((sum, each) => sum + (isScript(each) ? each.args[0]!.length : 0), 0) > valuesBytesMax) {
     throw new Refusal(`The scripts of a transaction may have up to ${valuesBytesMax} bytes, counted for each call.`);
   }
-  const rowTexts = table.format.keyValues?.areUnique ? await rowTextsOf(call, requests) : [];
   const { result } = await table.writes.execute(
     runOperation,
-    rowTexts.length === 0 ? run : { ...run, rowTexts },
+    run,
     table.facts.hasKeysByValue ? replacedBy(requests) : undefined,
   );
   return result?.map((bytes) => new Encoded(bytes.toString('latin1')));
-}
-
-/** Returns the keys under which the commands may create a hash, although their text names a row with a binary key. */
-async function rowTextsOf({ table }: Call, requests: readonly Request[]): Promise<Buffer[]> {
-  const targetsOf = (request: Request): readonly Buffer[] => {
-    if (request.command.createsHash === true) return keysOf(request).slice(-1);
-    return isScript(request) && isWrite(request) ? keysOf(request) : [];
-  };
-  const keys = distinct(requests.flatMap(targetsOf));
-  const areRows = await Promise.all(keys.map((key) => table.writes.namesBinaryRow(key)));
-  return keys.filter((_, i) => areRows[i]);
 }
 
 /**

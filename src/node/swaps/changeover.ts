@@ -202,7 +202,7 @@ export class Changeover {
   async #commitIfWhole(group: Group, incoming: readonly Reading[]): Promise<void> {
     if (incoming.some((reading) => this.#checking.has(reading))) return;
     for (const reading of incoming) this.#checking.add(reading);
-    const areWhole = await Promise.all(incoming.map((reading) => reading.isWhole())).finally(() => {
+    const areWhole = await Promise.all(this.#slotsOf(group).map((slot) => slot.isSwitchSafe())).finally(() => {
       for (const reading of incoming) this.#checking.delete(reading);
     });
     // Check again that these tables are still due and ready to switch together, because the configuration may have

@@ -2,12 +2,16 @@ import type { Cluster, Standing } from '../../cluster/cluster.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { TopicChoice } from '../../table/protocol/side-records.ts';
+import type { LastServed } from '../last-served.ts';
 import type { SwapCatchUp } from './catch-up.ts';
+import type { Former } from './loss-check.ts';
 import { OwnEntry, type OwnEntryOptions } from './own-entry.ts';
 import type { Register } from './register.ts';
 
 export interface HandoverOptions extends OwnEntryOptions {
-  readonly register: Pick<Register, 'isKept' | 'of' | 'refresh' | 'write' | 'checkId'>;
+  readonly register: Pick<Register, 'isKept' | 'of' | 'refresh' | 'write' | 'checkId'> &
+    Partial<Pick<Register, 'hasOwnName'>>;
+  readonly lastServed?: Pick<LastServed, 'topicOf'> | undefined;
   readonly catchUp: Pick<SwapCatchUp, 'pending' | 'attempted'>;
   readonly cluster: Pick<Cluster, 'ownId' | 'standings' | 'serving' | 'askAll' | 'unheard' | 'isUnlisted'>;
   readonly clock: Clock;
@@ -25,6 +29,8 @@ export interface Situation {
    * swap, the node writes the table's first record to the register only then.
    */
   isLoaded(): boolean;
+  /** Returns what the starting table would lose by leaving `former`, or undefined if it would lose nothing. */
+  whyLoses(former: Former): Promise<string | undefined>;
 }
 
 /**
@@ -86,6 +92,8 @@ export class Handover {
   #topic: string;
   /** The topic that the node has begun to serve. */
   #served: string | undefined;
+  /** The time at which this node last switched the table from one topic to another. */
+  #switchedMs: number | undefined;
   #move: Move | undefined;
   #hasAsked = false;
   #missingSinceMs: number | undefined;
@@ -128,7 +136,18 @@ export class Handover {
 
   /** Records that the node now serves the topic that its configuration names for the table. */
   begin(): void {
+    if (this.#served !== undefined) this.#switchedMs = this.#options.clock.nowMs();
     this.#served = this.#topic;
+  }
+
+  /** The topic that the cluster leaves for the configured one. It is undefined if there is no swap, or it is over. */
+  get former(): Former | undefined {
+    const { choice } = this;
+    if (this.#isSettledOn(this.#topic) && !this.#move?.isFirst) return undefined;
+    const candidates = [choice?.topic, this.#served, ...this.#entry.colleagues.map(({ topic }) => topic)];
+    const topic = choice?.from ?? candidates.find((each) => each !== undefined && each !== this.#topic);
+    const sinceMs = choice === undefined ? this.#switchedMs : choice.sinceMs;
+    return topic === undefined || topic === this.#topic ? undefined : { topic, sinceMs };
   }
 
   hasServed(topic: string): boolean {
@@ -173,6 +192,10 @@ export class Handover {
     // recognized by the nodes that it lists, so this cluster's own record goes unrecognized while those nodes are slow
     // to respond.
     const last = choice ?? register.of(this.#name).at(-1);
+    // Check for a loss before this node writes a record, which would make its next start take the new topic for agreed.
+    const earlier = choice === undefined && !this.isSwap ? this.#earlierTopic(last) : undefined;
+    const loss = earlier && (await this.#situation.whyLoses(earlier));
+    if (loss !== undefined) return loss;
     if (!this.isSwap && last === undefined) return undefined;
     if (!this.isSwap && !exists) return this.#whyNotCreate(last!);
     this.#move ??= {};
@@ -245,6 +268,19 @@ export class Handover {
     if (hasWaited) await cluster.askAll();
     const isAlone = hasWaited && !this.#entry.hasUnheard && this.#others.every(({ topic }) => topic === this.#topic);
     return isAlone ? undefined : `${missingTopic(this.#topic)}, and another node may still serve "${former}"`;
+  }
+
+  /**
+   * Returns the topic that the table had before all nodes stopped, if that was another one. Call it if no record of the
+   * register lists a known node. `last` is the latest record of any cluster with this name.
+   */
+  #earlierTopic(last: TopicChoice | undefined): Former | undefined {
+    const { register, lastServed } = this.#options;
+    const recorded =
+      register.hasOwnName && last ? { topic: last.from ?? last.topic, sinceMs: last.sinceMs } : undefined;
+    const topic = lastServed?.topicOf(this.#name) ?? recorded?.topic;
+    if (topic === undefined || topic === this.#topic) return undefined;
+    return topic === recorded?.topic ? recorded : { topic };
   }
 
   #nextStep(isAgreed: boolean): Promise<void> | undefined {

@@ -109,7 +109,9 @@ export class OwnEntry {
     // lists only the known nodes that are members now, so that the list does not keep growing.
     const bound = from === undefined ? present.filter((id) => known.has(id)) : known;
     const nodes = [...new Set([cluster.ownId, ...colleagues.map(({ id }) => id), ...bound])].slice(0, choiceNodesMax);
-    return { topic: this.#topics().wanted, from, node: cluster.ownId, nodes, entry };
+    const topic = this.#topics().wanted;
+    const endsSwap = from === undefined && choice?.from !== undefined && choice.from !== topic;
+    return { topic, from, node: cluster.ownId, nodes, entry, sinceMs: endsSwap ? choice.writtenMs : choice?.sinceMs };
   }
 
   #survey(): { choice: TopicChoice | undefined; known: ReadonlySet<string>; colleagues: readonly Standing[] } {

@@ -1,4 +1,4 @@
-import type { Self } from '../../cluster/membership/membership.ts';
+import { defaultClusterName, type Self } from '../../cluster/membership/membership.ts';
 import { entrySignature } from '../../cluster/signature.ts';
 import type { KafkaClient } from '../../kafka/client.ts';
 import { membersSuffix } from '../../runtime/access.ts';
@@ -30,6 +30,8 @@ const answeredWithinMs = 2_000;
 
 /** The records in the cluster's topic that say which topic each table has. See docs/adr/0026-swaps.md. */
 export class Register {
+  /** Whether the cluster has another name than the default, which unrelated clusters may share. */
+  readonly hasOwnName: boolean;
   readonly #options: RegisterOptions;
   readonly #keys = new Map<string, string>();
   readonly #side: SideTopic | undefined;
@@ -45,6 +47,7 @@ export class Register {
   constructor(options: RegisterOptions) {
     const { kafka, clusterName, timeoutMs, clock, logger } = options;
     this.#options = options;
+    this.hasOwnName = clusterName !== defaultClusterName;
     if (clusterName === undefined) return;
     const log = kafka.topic(clusterName).beside(membersSuffix);
     this.#side = new SideTopic({ log, recreates: () => true, timeoutMs, clock, logger });

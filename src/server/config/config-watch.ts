@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { includesOf } from '../../node/includable.ts';
+import { defaultTableChange } from '../../node/last-served.ts';
 import type { TableList, TableSource } from '../../node/table-settings.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
@@ -92,18 +93,15 @@ export class ConfigWatch implements TableSource {
     }
     const before = this.#tables;
     const tables = this.#resolve(content);
+    if (tables[0].name !== before[0].name && this.#file.valuesWith(content).defaultTable === undefined) {
+      throw defaultTableChange(before[0].name, tables, 'so far');
+    }
     const changeTables = (): void => {
       if (JSON.stringify(tables) !== JSON.stringify(before)) change(tables);
     };
     this.onIssuers(content.issuers, changeTables, tables);
     this.#issuers = content.issuers;
     this.#tables = tables;
-    if (tables[0].name !== before[0].name) {
-      logger.warn(
-        `requests that name no table now go to "${tables[0].name}" instead of "${before[0].name}", ` +
-          'because it is the first in CONFIG_FILE: set DEFAULT_TABLE to prevent such changes',
-      );
-    }
     this.#logOverridden(logger, content);
     this.#text = text;
     this.#isIgnored = false;
@@ -148,6 +146,7 @@ export class ConfigWatch implements TableSource {
     const changed = [...new Set([...atStart.keys(), ...variables.keys()])]
       .filter((env) => !overridden.has(env) && atStart.get(env)?.text !== variables.get(env)?.text)
       .filter((env) => env !== 'KAFKA_TOPIC' || tables === undefined)
+      .filter((env) => env !== 'DEFAULT_TABLE' || this.#file.tables === undefined)
       .map(fileNameOf);
     return tables !== undefined && this.#file.tables === undefined ? [...changed, 'tables'] : changed;
   }

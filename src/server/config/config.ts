@@ -158,8 +158,10 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
       new ConfigWatch(file, tables, (content) => {
         // CONFIG_FILE has been edited while the node runs. Validate the new content as a start would: `nodeConfig`
         // throws if it is invalid. The user thus learns of a mistake now, and not when the next start fails.
-        nodeConfig(file.valuesWith(content), { ...file, ...content });
-        return checked(file.tables === undefined ? tables : tableList(values, file, content.tables), content.views);
+        const { defaultTable } = nodeConfig(file.valuesWith(content), { ...file, ...content });
+        const listed =
+          file.tables === undefined ? tables : tableList({ ...values, defaultTable }, file, content.tables);
+        return checked(listed, content.views);
       }),
     kafka,
     schemaRegistry: registryConnection(values),

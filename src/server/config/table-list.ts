@@ -102,7 +102,7 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
   const { defaultTable = names[0]! } = values;
   const first = tables.find(({ name }) => name === defaultTable);
   if (first === undefined) {
-    const hint = nameSuggestion(defaultTable, names) || ': add that table, or start the node with another default';
+    const hint = nameSuggestion(defaultTable, names) || ': add that table, or choose another default';
     throw new FatalError(`DEFAULT_TABLE is "${defaultTable}", which ${list} does not name${hint}`);
   }
   return [first, ...tables.filter((table) => table !== first)];

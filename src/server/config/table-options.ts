@@ -40,6 +40,11 @@ export interface TableOption<T = unknown> {
  */
 export const tableOptions = {
   topic: single(topicName, (_, table) => table, 'Topic of the table. Default: the name of the table.'),
+  acceptLossOf: single<string | undefined>(
+    topicName,
+    () => undefined,
+    'Former topic whose rows and writes a swap may lose. Default: such a swap is held back.',
+  ),
   keyFormat: single<FormatName>(
     keyFormatType,
     (values, table) => formatOf(values.keyFormat, table),

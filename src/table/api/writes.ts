@@ -5,14 +5,13 @@ import { asError, BitacoraError, knownError, orError } from '../../runtime/error
 import { deferred } from '../../runtime/promises.ts';
 import { paced } from '../../runtime/turns.ts';
 import { hasSomePrefix } from '../../store/key-run.ts';
-import { local } from '../consistency.ts';
 import type { DirectPut, FoundRows, RowChange, RowRequest } from '../keys/keys.ts';
 import { changesOfOperation, checkOneSpellingEach } from '../keys/operation-rows.ts';
 import type { Key, Row } from '../keys/row.ts';
 import type { WritePlan } from '../keys/write-plan.ts';
 import type { Condition, Operation, OwnedWrite, RowTerms, WrittenRecord } from '../protocol/operation.ts';
 import type { Rights } from '../rights.ts';
-import { asAnswer, errorAsAnswer } from '../slices.ts';
+import { asAnswer } from '../slices.ts';
 import { type Executed, type Wait, type Written, writtenOf } from '../write/after-append.ts';
 import { expireOperation } from '../write/operations.ts';
 import { allWritten, failAll, type OnEnded, reportTo } from '../write/outcomes.ts';
@@ -253,21 +252,6 @@ export class WriteApi extends ApiGroup {
     } catch (error) {
       return Promise.reject(error);
     }
-  }
-
-  /**
-   * Returns whether `text` names a row that is stored under a binary key, such as the row 42 of a table with `long`
-   * keys. The right to write that row is enough, because a write to it would reveal as much. Returns false if the node
-   * cannot tell, so that a write does not depend on a partition to which it does not go.
-   */
-  async namesBinaryRow(text: Buffer): Promise<boolean> {
-    const { table, rights } = this;
-    if (!table.format.keyValues?.areUnique) return false;
-    const key = orError(() => table.keys.bytesOf({ text }));
-    if (!Buffer.isBuffer(key) || key.equals(text)) return false;
-    if (!rights.allow('write', key) && !rights.allow('read', key)) return false;
-    const reading = await errorAsAnswer(() => table.read(key, local));
-    return !(reading instanceof BitacoraError) && reading.found !== undefined;
   }
 
   /** Returns the partition in which an operation on this key would run now. */

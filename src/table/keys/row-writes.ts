@@ -1,5 +1,6 @@
+import { isUtf8 } from 'node:buffer';
 import type { KeyValues } from '../../formats/key-values.ts';
-import { BitacoraError, hasCode } from '../../runtime/errors.ts';
+import { BitacoraError, hasCode, orError } from '../../runtime/errors.ts';
 import { deferred } from '../../runtime/promises.ts';
 import { rankMs } from '../../store/copies.ts';
 import { type Consistency, linearizable, local } from '../consistency.ts';
@@ -44,7 +45,7 @@ const attemptsMax = 8;
  */
 export abstract class RowWrites extends Keys {
   declare readonly finder: KeyFinder;
-  readonly #options: RowParts;
+  readonly #options: RowParts & Pick<KeyFinderOptions, 'read'>;
   readonly #turns = new RowTurns();
   /**
    * Resolves when all writes so far whose keys are given as bytes have looked up their rows. The next such write waits
@@ -107,6 +108,7 @@ export abstract class RowWrites extends Keys {
   /** Returns the aimed row of a change whose key is given as bytes, or undefined if that needs a wait. */
   #findAtOnce(change: RowChange, view: View): Row | undefined {
     const { rowHomes } = this.#options;
+    if (this.#binaryKeyOf(change) !== undefined) return undefined;
     const row = this.finder.rowAtOnce(change.key as Buffer, view);
     if (row?.value === undefined) return row;
     return rowHomes.isPrepared && !rowHomes.needsAgreement(row, change) ? rowHomes.aim(row, change, view) : undefined;
@@ -123,7 +125,35 @@ export abstract class RowWrites extends Keys {
       await rowHomes.prepare()?.catch(() => {});
       rows = await this.#lookUp(changes, view, local);
     }
-    return rows.map((row, i) => rowHomes.aim(row, changes[i]!, view));
+    const aimed = rows.map((row, i) => rowHomes.aim(row, changes[i]!, view));
+    for (const [i, change] of changes.entries()) {
+      const binary = this.#binaryKeyOf(change);
+      if (binary && (await this.#missesRow(change, binary, view))) aimed[i] = { ...aimed[i]!, wouldHide: true };
+    }
+    return aimed;
+  }
+
+  /**
+   * Returns the stored form of a key whose bytes are also the text of a binary key, such as `42` with the format
+   * `long`. Returns undefined for any other key.
+   */
+  #binaryKeyOf({ key }: RowChange): Buffer | undefined {
+    if (!this.finder.values.areUnique || !Buffer.isBuffer(key) || key[0]! < 0x20 || !isUtf8(key)) return undefined;
+    const binary = orError(() => this.bytesOf({ text: key }));
+    return Buffer.isBuffer(binary) && !binary.equals(key) ? binary : undefined;
+  }
+
+  /**
+   * Whether a write under the text of the key `binary` would miss the row that reads find by that text, or create a
+   * second key for it. A value that is stored under the text itself can be changed and deleted.
+   */
+  async #missesRow({ key, effect }: RowChange, binary: Buffer, view: View): Promise<boolean> {
+    const text = key as Buffer;
+    const hasValue = async (bytes: Buffer) =>
+      view.hasKey(bytes) && (await this.#options.read(bytes, local)).found !== undefined;
+    if (effect === 'read' || (await hasValue(text))) return false;
+    const fitsFormat = this.finder.values.valueOf(text, false) !== undefined;
+    return (!fitsFormat && effect !== 'delete') || hasValue(binary);
   }
 
   async #lookUp(changes: readonly RowChange[], view: View, consistency: Consistency): Promise<readonly Row[]> {

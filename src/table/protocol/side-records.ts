@@ -63,6 +63,9 @@ export class TableSide {
 export interface LoadMark {
   readonly isFinished: boolean;
   readonly offset: number;
+  readonly timestampMs: number;
+  /** The time at which the load began. If compaction has removed that record, it is the time of this one. */
+  readonly startedMs: number;
 }
 
 /** A record of the register, which names the topic of one table of a cluster. */
@@ -82,9 +85,13 @@ export interface TopicChoice {
   readonly nodes: readonly string[];
   /**
    * The number of the register entry that this record belongs to. Clusters that share the register's topic each use
-   * their own number for a table. Release 0.2.0 knows only entry 0.
+   * their own number for a table.
    */
   readonly entry: number;
+  /** The time of the swap to the last topic that all nodes served. It is absent if there was none. */
+  readonly sinceMs?: number | undefined;
+  /** The timestamp of the record. It is set only during a swap, in a record that has been read. */
+  readonly writtenMs?: number | undefined;
 }
 
 /**
@@ -145,8 +152,12 @@ export class SideRecords {
       return;
     }
     this.hasNewer ||= isCount(fields.version) && fields.version > formatVersion;
-    if (key === loadKey) this.load = { isFinished: fields.state === 'finished', offset: place.offset };
-    if (key.startsWith(tablePrefix)) this.#applyTopicChoice(key.slice(tablePrefix.length), fields);
+    if (key === loadKey) {
+      const isFinished = fields.state === 'finished';
+      const startedMs = isFinished && this.load?.isFinished === false ? this.load.startedMs : place.timestampMs;
+      this.load = { isFinished, ...place, startedMs };
+    }
+    if (key.startsWith(tablePrefix)) this.#applyTopicChoice(key.slice(tablePrefix.length), fields, place.timestampMs);
     else if (key.startsWith(idPrefix)) this.#applyIdCheck(key.slice(idPrefix.length), fields);
     else this.#applyTopicRecord(key, fields, place);
   }
@@ -161,7 +172,7 @@ export class SideRecords {
     if (owner !== undefined) side.owners.set(Number(number), laterOwner(side.owners.get(Number(number)), owner));
   }
 
-  #applyTopicChoice(key: string, { version, topic, from, node, nodes }: Fields): void {
+  #applyTopicChoice(key: string, { version, topic, from, node, nodes, sinceMs }: Fields, writtenMs: number): void {
     const [, table = key, number = 0] = /^(.*)#([1-9]\d{0,8})$/.exec(key) ?? [];
     const entry = Number(number);
     const choices = this.tables.get(table) ?? [];
@@ -174,7 +185,8 @@ export class SideRecords {
     // nodes are still leaving `before.from`. Otherwise they are leaving `before.topic`.
     const former = before?.topic === topic ? undefined : (before?.from ?? before?.topic);
     const named = Array.isArray(nodes) ? nodes.filter(isName).slice(0, choiceNodesMax) : [];
-    const choice = { topic, from: from ?? former, node, nodes: [...new Set([node, ...named])], entry };
+    const times = { ...(isCount(sinceMs) && { sinceMs }), ...(from !== undefined && { writtenMs }) };
+    const choice = { topic, from: from ?? former, node, nodes: [...new Set([node, ...named])], entry, ...times };
     this.tables.set(table, [...choices.filter((each) => each !== before), choice]);
   }
 
@@ -240,8 +252,8 @@ export function ownerRecord(topicId: string | undefined, partition: number, owne
   return recordOf(`owner/${topicId ?? '-'}/${partition}`, owner);
 }
 
-export function tableRecord(table: string, { topic, from, node, nodes, entry }: TopicChoice): SideRecord {
-  return recordOf(`table/${table}${entry === 0 ? '' : `#${entry}`}`, { topic, from, node, nodes });
+export function tableRecord(table: string, { topic, from, node, nodes, entry, sinceMs }: TopicChoice): SideRecord {
+  return recordOf(`table/${table}${entry === 0 ? '' : `#${entry}`}`, { topic, from, node, nodes, sinceMs });
 }
 
 export function idRecord(id: string, { instance, isTaken }: IdCheck): SideRecord {

@@ -49,9 +49,25 @@ export function startAt({ replica }: WriteParts, partition: number, deadlineMs: 
  * applied by then.
  */
 export function afterAppend(parts: WriteParts, records: Records, wait: Wait, start: Start): Soon<Visibility> {
+  if (records.length === 0) return visible;
+  const held = parts.holdWrites?.();
+  if (held === undefined) return confirm(parts, records, wait, start);
+  return held.then(
+    () => confirm(parts, records, wait, start),
+    () => Promise.reject(racedSwap()),
+  );
+}
+
+/** Nodes may have compared both topics of a swap before the write reached the old one, so it is not confirmed. */
+function racedSwap(): BitacoraError {
+  const detail = 'Kafka has the write, but a swap of the table may undo it. Read the key when writes are taken again.';
+  return new BitacoraError('write_outcome_unknown', detail);
+}
+
+function confirm(parts: WriteParts, records: Records, wait: Wait, start: Start): Soon<Visibility> {
   const { replica, placement } = parts;
-  const last = records.at(-1);
-  if (last === undefined) return visible;
+  const last = records.at(-1)!;
+  if (parts.refuseWrites?.()?.code === 'swap_in_progress') return Promise.reject(racedSwap());
   // Kafka gave the write an offset that this node had already read past before the write began. So the topic was
   // recreated or truncated.
   if (last.partition === start.partition && last.offset < start.position && replica.topic === start.topic) {

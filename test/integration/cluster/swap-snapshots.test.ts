@@ -45,7 +45,7 @@ describe('the snapshot of a topic that a swap has left', function () {
   afterEach(() => nodes?.stop());
 
   async function swap(): Promise<void> {
-    nodes.configure({ products: { topic: fresh } });
+    nodes.configure({ products: { topic: fresh, acceptLossOf: old } });
     await settledOn([node], 'products', fresh);
   }
 

@@ -122,7 +122,8 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
     const node = await startOne();
     const topic = freshTopicName('loaded');
     const compacted = { config: { 'cleanup.policy': 'compact' } };
-    nodes.configure({ products: { topic } });
+    const products = { topic, acceptLossOf: old };
+    nodes.configure({ products });
     await until(async () => (await swapAt(node))?.reason?.includes('does not exist'));
     expect(await withAdmin(kafka, (admin) => admin.listTopics())).not.to.include(topic);
     await createTopic(kafka, `${topic}-members`, compacted);
@@ -130,7 +131,7 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
     await createTopic(kafka, topic, compacted);
     await produceRaw(kafka, topic, [{ key: 'k0', value: 'half' }]);
     await until(async () => (await swapAt(node))?.reason?.includes('has not finished'));
-    const starting = await nodes.start({ products: { topic } });
+    const starting = await nodes.start({ products });
     await starting.until(async () => (await starting.status()).reason!.includes('has not finished'));
     expect(await get(node)).to.include({ value: 'old' });
     expect(await get(starting)).to.include({ status: 503 });
@@ -140,6 +141,82 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
     await starting.ready();
     await settledOn(nodes.all, 'products', topic);
     for (const each of nodes.all) expect(await get(each)).to.include({ value: 'whole' });
+  });
+
+  const heldAt = (node: RunningNode, reason: string) =>
+    until(
+      async () => {
+        const { troubles = [] } = (await json(node.fetch('/health/troubles'))) as { troubles?: object[] };
+        return troubles.some((each) => ['swap_failed', reason].every((text) => JSON.stringify(each).includes(text)));
+      },
+      { what: `the trouble "${reason}"` },
+    );
+
+  it('are held back at all nodes, also a starting one, while the swap would undo a write', async () => {
+    await nodes.startAll({ products: { topic: old } }, [{}, {}]);
+    expect(await put(nodes.all[1]!)).to.include({ key: 'w' });
+    nodes.configure({ products: { topic: fresh } });
+    const running = [...nodes.all];
+    const starting = await (await nodes.start({ products: { topic: fresh } })).live();
+    for (const node of nodes.all) await heldAt(node, `acceptLossOf: ${old}`);
+    for (const node of running) expect(await get(node, 'key=w')).to.include({ value: 'written' });
+    expect(await get(starting)).to.include({ status: 503 });
+
+    nodes.configure({ products: { topic: fresh, acceptLossOf: old } });
+    await starting.ready();
+    await settledOn(nodes.all, 'products', fresh);
+    // The setting allows no later swap.
+    expect(await put(starting)).to.include({ topic: fresh });
+    nodes.configure({ products: { topic: old, acceptLossOf: old } });
+    for (const node of nodes.all) await heldAt(node, `acceptLossOf: ${fresh}`);
+  });
+
+  it('are held back while the new topic is empty, or has at most half of the rows', async () => {
+    const node = await startOne();
+    const topic = await filledTopic(kafka, 'new', 0);
+    const fill = (...keys: string[]) =>
+      produceRaw(
+        kafka,
+        topic,
+        keys.map((key) => ({ key, value: 'new' })),
+      );
+    nodes.configure({ products: { topic } });
+    await heldAt(node, 'is empty');
+    await fill('k0', 'k0', 'k1', 'k2', 'k3', 'k4');
+    await heldAt(node, 'half as many rows');
+    expect(await get(node)).to.include({ value: 'old' });
+    await fill('k5');
+    await settledOn([node], 'products', topic);
+  });
+
+  for (const [memory, isNamed] of [
+    ['the register', true],
+    ['its folder', false],
+  ] as const) {
+    it(`are held back at the start of a single node that knows the former topic from ${memory}`, async () => {
+      nodes.isNamed = isNamed;
+      const API_PORT = String(await freePort());
+      const environment = () => (isNamed ? {} : { API_PORT, PEERS: `127.0.0.1:${API_PORT}` });
+      const before = await startOne(environment());
+      expect(await put(before)).to.include({ key: 'w' });
+      if (isNamed) await recorded();
+      await before.stop();
+      const node = await (await nodes.start({ products: { topic: fresh } }, environment())).live();
+      await heldAt(node, 'would undo them');
+      nodes.configure({ products: { topic: old } });
+      await node.until(async () => (await get(node, 'key=w')).value === 'written');
+    });
+  }
+
+  it('stop a new node whose first table is not the default of the running nodes', async () => {
+    await startOne();
+    await until(async () =>
+      (await rawRecords(kafka, `${nodes.clusterName}-members`)).some(({ key }) => !String(key).startsWith('bitacora/')),
+    );
+    const added = await nodes.start({ added: { topic: fresh }, products: { topic: old } });
+    await until(() => added.output.includes('have gone to "products" at node'), {
+      what: () => `the refusal in:\n${added.output}`,
+    });
   });
 
   it('do not create at a start the topic that a swap waits for', async () => {

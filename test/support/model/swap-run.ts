@@ -150,7 +150,10 @@ class SwapRun {
     this.#files[number] = topic;
     this.#note(`the file of node ${number} names ${topic}`);
     const path = this.#environments[number]!.CONFIG_FILE!;
-    writeFileSync(`${path}.new`, JSON.stringify({ clusterName: `swap-${this.#seed}`, tables: { rows: { topic } } }));
+    // The table is written all the time, so each swap undoes writes.
+    const acceptLossOf = `swap-${this.#seed}-${topic.endsWith('old') ? 'new' : 'old'}`;
+    const tables = { rows: { topic, acceptLossOf } };
+    writeFileSync(`${path}.new`, JSON.stringify({ clusterName: `swap-${this.#seed}`, tables }));
     renameSync(`${path}.new`, path);
   }
 

@@ -1,3 +1,7 @@
+import { randomUUID } from 'node:crypto';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { freePort } from '../kafka/ports.ts';
 import { patiently, until } from '../until.ts';
 
@@ -32,12 +36,24 @@ export const patientWithPeers = { PEER_TIMEOUT_MS: '10000' };
 export async function environmentOf(own: Record<string, string>): Promise<NodeJS.ProcessEnv> {
   const API_PORT = own.API_PORT ?? String(await freePort());
   const AVRO_PORT = own.AVRO_PORT ?? String(await freePort());
+  const DATA_DIR = own.DATA_DIR ?? freshDataDir();
   // READ_THREADS=1 runs any suite with reader threads, and TEST_PACKING=stress on packed values. Clients must not
   // notice either.
   const { PATH, HOME, TEST_PACKING, READ_THREADS: threads = '0' } = process.env;
-  // Snapshots would stay behind in the default DATA_DIR.
   const usual = { SNAPSHOT_INTERVAL_MS: '0', CREATE_TOPIC: 'true', READ_THREADS: own.SHARD ? '0' : threads };
-  return { PATH, HOME, ...(TEST_PACKING && { TEST_PACKING }), API_PORT, AVRO_PORT, ...usual, ...own };
+  return { PATH, HOME, ...(TEST_PACKING && { TEST_PACKING }), API_PORT, AVRO_PORT, DATA_DIR, ...usual, ...own };
+}
+
+let dataRoot: string | undefined;
+
+/** Returns a path for a node's own DATA_DIR. In a shared one, a node would remember the tables of another test. */
+function freshDataDir(): string {
+  if (dataRoot === undefined) {
+    const root = mkdtempSync(join(tmpdir(), 'bitacora-data-'));
+    process.once('exit', () => rmSync(root, { recursive: true, force: true }));
+    dataRoot = root;
+  }
+  return join(dataRoot, randomUUID());
 }
 
 /** `NodeProcess` or `InProcessNode`. */

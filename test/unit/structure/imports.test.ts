@@ -149,6 +149,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'write/write-checks.ts',
     'write/written-key.ts',
     'protocol/operation.ts',
+    'protocol/ending.ts',
     'protocol/records.ts',
     'protocol/side-records.ts',
     'protocol/old-records.ts',

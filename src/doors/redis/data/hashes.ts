@@ -14,7 +14,6 @@ const notAFloat = new ErrorReply('ERR hash value is not a float');
  */
 const drawsMax = 10_000;
 const writes = { needs: 'write', keys: oneKey } as const;
-const creates = { ...writes, createsHash: true } as const;
 
 export const hashCommands: readonly Command[] = [
   fieldReader('hget', (value) => value ?? null),
@@ -27,12 +26,12 @@ export const hashCommands: readonly Command[] = [
   fieldReader('hstrlen', (value) => value?.length ?? 0),
   { name: 'hscan', arity: -3, needs: 'read', keys: oneKey, readsFields: true, apply: hscan },
   { name: 'hrandfield', arity: -2, needs: 'read', keys: oneKey, readsFields: true, apply: hrandfield },
-  { name: 'hset', arity: -4, ...creates, isWriteOnly: always, apply: (keys, args) => hset(keys, args, 'hset') },
-  { name: 'hmset', arity: -4, ...creates, isWriteOnly: always, apply: hmset },
-  { name: 'hsetnx', arity: 4, ...creates, isWriteOnly: always, apply: hsetnx },
+  { name: 'hset', arity: -4, ...writes, isWriteOnly: always, apply: (keys, args) => hset(keys, args, 'hset') },
+  { name: 'hmset', arity: -4, ...writes, isWriteOnly: always, apply: hmset },
+  { name: 'hsetnx', arity: 4, ...writes, isWriteOnly: always, apply: hsetnx },
   { name: 'hdel', arity: -3, ...writes, isWriteOnly: always, apply: hdel },
-  { name: 'hincrby', arity: 4, ...creates, apply: hincrby },
-  { name: 'hincrbyfloat', arity: 4, ...creates, apply: hincrbyfloat },
+  { name: 'hincrby', arity: 4, ...writes, apply: hincrby },
+  { name: 'hincrbyfloat', arity: 4, ...writes, apply: hincrbyfloat },
 ];
 
 function reader(name: string, arity: number, reply: (fields: Fields, names: readonly string[]) => Reply): Command {

@@ -46,7 +46,7 @@ export const expiryForms: ReadonlyMap<string, TimeForm> = new Map<string, TimeFo
 
 const reads = { arity: 2, needs: 'read', keys: oneKey } as const;
 const changes = { needs: 'write', keys: oneKey, isWriteOnly: always } as const;
-const moves = { needs: 'write', keys: [1, 2, 1], createsHash: true } as const;
+const moves = { needs: 'write', keys: [1, 2, 1] } as const;
 
 export const keyCommands: readonly Command[] = [
   { name: 'exists', arity: -2, needs: 'read', keys: allKeys, apply: exists },

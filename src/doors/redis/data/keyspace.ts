@@ -1,6 +1,6 @@
 import { type KeyWrite, resultBytesMax } from '../../../table/protocol/operation.ts';
 import { ErrorReply } from '../resp.ts';
-import { Fields, fieldOf, hashType, isHash, wrongType } from './hash-record.ts';
+import { Fields, fieldOf, hashType, isHash } from './hash-record.ts';
 import type { Item } from './item.ts';
 
 /** An error that aborts a whole transaction or script, so that nothing is written. Scripts cannot catch it. */
@@ -77,11 +77,6 @@ export class Keyspace {
    * Whether deleting an absent key writes a tombstone. With a maximum age, Kafka may have a value that memory lacks.
    */
   deletesAbsent = false;
-  /**
-   * The keys, such as `42`, whose text names a row that is stored under a binary key. No hash may be created under one
-   * that has no value yet, because it would hide that row from the commands that read hashes.
-   */
-  rowTexts: readonly Buffer[] | undefined;
   readonly #newHashBytesMax: number;
   readonly #slots: readonly Slot[];
   /**
@@ -237,11 +232,6 @@ export class Keyspace {
   /** Sets the new value of a key. For an edited hash, `edited` has the fields, and the bytes in `given` are ignored. */
   #set(slot: Slot, given: Item | undefined, edited?: Fields): void {
     const item = given?.expiresAtMs !== undefined && given.expiresAtMs <= this.nowMs ? undefined : given;
-    if (isHash(item) && slot.stored === undefined && this.rowTexts?.some((text) => text.equals(slot.key))) {
-      // The caller may have edited the parsed fields already.
-      slot.fields = undefined;
-      throw wrongType;
-    }
     const bytes = item === undefined ? 0 : (edited?.bytes ?? item.latin1.length);
     this.#writtenBytes += bytes - slot.writtenBytes;
     if (this.#writtenBytes > valuesBytesMax) throw new Refusal(`The values take more than ${valuesBytesMax} bytes.`);

@@ -322,9 +322,9 @@ describe('Redis commands', () => {
         expect(await ask('RENAME', 'shop:1', 'k')).to.match(/^-NOPERM /);
         expect(await ask('FLUSHDB')).to.match(/^-NOPERM /);
         expect(await ask('HELLO', 2, 'AUTH', 'default', tokenOf('report'))).to.match(/^\*14\r\n/);
-        expect(await ask('GET', 'shop:2')).to.equal(bulk('1'));
+        expect(await ask('MGET', 'shop:1', 'shop:2')).to.equal(`*2\r\n${bulk('1')}\r\n${nil}`);
         expect(await ask('INCR', 'shop:1')).to.match(/^-NOPERM /);
-        expect(await ask('KEYS', 'shop:*')).to.equal(list('shop:1', 'shop:2'));
+        expect(await ask('KEYS', 'shop:*')).to.equal(list('shop:1'));
         expect(await ask('KEYS', '*')).to.match(/^-NOPERM /);
         expect(await ask('DBSIZE')).to.match(/^-NOPERM /);
         expect(await ask('RANDOMKEY')).to.match(/^-NOPERM /);

@@ -27,7 +27,7 @@ describe('a node whose topic another one has left', () => {
       isUnlisted: false,
     };
     const catchUp = { pending: () => undefined, attempted: async () => {} };
-    const situation = { isAgreed: () => true, isLoaded: () => true };
+    const situation = { isAgreed: () => true, isLoaded: () => true, whyLoses: async () => undefined };
     handover = new Handover('rows', 'old', { register, cluster, catchUp, clock }, situation);
     handover.begin();
   });

@@ -612,11 +612,13 @@ views:
       ]);
     });
 
-    it('warns if another table becomes the default, and keeps DEFAULT_TABLE', async () => {
-      expect((await watching('tables: { b }\n')('tables: { a, b }\n'))[1]).to.include('now go to "a" instead of "b"');
-      const save = watching('defaultTable: b\ntables: { b }\n');
+    it('refuses another default table, unless defaultTable names it', async () => {
+      const save = watching('tables: { b }\n');
+      for (const tables of ['a, b', 'a']) {
+        expect((await save(`tables: { ${tables} }\n`))[0]).to.include(`${refused}requests that name no table`);
+      }
       expect(await save('defaultTable: b\ntables: { a, b }\n')).to.deep.equal(['b=b/auto,a=a/auto']);
-      expect((await save('defaultTable: a\ntables: { a }\n'))[0]).to.include(`${refused}DEFAULT_TABLE is "b"`);
+      expect(await save('defaultTable: a\ntables: { a, b }\n')).to.deep.equal(['a=a/auto,b=b/auto']);
     });
   });
 });

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { topicName } from '../../../../src/table/peers.ts';
 import { writeOperation } from '../../../../src/table/write/operations.ts';
 import { ReplicaRig } from '../../../support/rigs/replica-rig.ts';
@@ -10,10 +11,13 @@ describe('a write that has to wait until the node has learned what others have d
   let rig: ReplicaRig;
   let table: ReturnType<ReplicaRig['table']>;
   let hold: () => Promise<void> | undefined;
+  let refusal: BitacoraError | undefined;
 
   beforeEach(async () => {
     rig = new ReplicaRig({ partitions: 1 });
-    const parts = { valueBytesMax: 100, readTimeoutMs: 1_000, writeTimeoutMs, holdWrites: () => hold() };
+    refusal = undefined;
+    const swaps = { holdWrites: () => hold(), refuseWrites: () => refusal };
+    const parts = { valueBytesMax: 100, readTimeoutMs: 1_000, writeTimeoutMs, ...swaps };
     table = rig.table(parts);
     await rig.createTopic();
     await rig.run();
@@ -52,6 +56,21 @@ describe('a write that has to wait until the node has learned what others have d
         expect(rig.value('k')).to.equal(undefined);
       });
     }
+  }
+
+  for (const wasFrozen of [false, true]) {
+    it(`is not confirmed if a swap begins while Kafka takes it${wasFrozen ? ', and the node is frozen' : ''}`, async () => {
+      hold = () => undefined;
+      await table.writes.write(write, 'logged');
+      const outcome = table.writes.write(write, 'logged').catch((error: unknown) => error);
+      const learn = (): void => {
+        refusal = new BitacoraError('swap_in_progress', 'The table is swapped.');
+      };
+      if (wasFrozen) hold = () => pauseOf(100).then(learn);
+      else learn();
+      await rig.clock.pass(1_000);
+      expect(await outcome).to.include({ code: 'write_outcome_unknown' });
+    });
   }
 
   it('is made when the hold ends in time', async () => {
