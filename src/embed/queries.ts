@@ -134,13 +134,16 @@ export function refuseIncludes(options: object): void {
   throw new BitacoraError('parameter_invalid', `Leave out include: ${standsAlone}.`);
 }
 
-/** Throws `parameter_invalid` for the options `relations`, `keep` and `keepFields`, which only nodes support. */
+/** Throws `parameter_invalid` for the options that only nodes support. */
 export function refuseNodeSettings(options: { readonly topic: string; readonly keep?: unknown }): void {
   const keepsWhole = 'a table of the library keeps each record whole. To keep only rows, use a node';
   checked(() => {
     refuseOption('openTable', options, 'relations', standsAlone);
     if (options.keep !== 'all') refuseOption('openTable', options, 'keep', keepsWhole);
     refuseOption('openTable', options, 'keepFields', keepsWhole);
+    for (const name of ['keepWhere', 'maxAge', 'views']) {
+      refuseOption('openTable', options, name, 'a table of the library shows all rows. To hide some, use a node');
+    }
   });
 }
 

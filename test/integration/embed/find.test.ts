@@ -97,7 +97,13 @@ describe(`table.find on ${kafkaName}`, () => {
   });
 
   it('refuses the options of nodes', async () => {
-    for (const [name, setting] of Object.entries({ relations: {}, keep: 'rows', keepFields: ['a'] })) {
+    for (const [name, setting] of Object.entries({
+      relations: {},
+      keep: 'rows',
+      keepFields: ['a'],
+      keepWhere: {},
+      views: {},
+    })) {
       const opening = openTable({ brokers: ['127.0.0.1:1'], topic: 't', [name]: setting });
       expect(await opening.then(() => '', String)).to.include(`openTable has no option "${name}"`);
     }
