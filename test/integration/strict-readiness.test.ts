@@ -128,6 +128,10 @@ describe(`a node on ${kafkaName} is strictly ready only when a first request wor
 
   it('needs the schemas of a snapshot, and takes them from its disk if it has them', async () => {
     const file = { tables: { users: await table(rows(3, (i) => framed(1 + i))) } };
+    // The schemas are versions of one subject, whose latest version the node keeps on its disk too.
+    for (const id of [1, 2, 3]) registry.answers[`schemas/ids/${id}`] = registered(recordOf('R'));
+    const latest = `subjects/${file.tables.users.topic}-value/versions/latest`;
+    registry.answers[latest] = registered(recordOf('R'), { id: 3 });
     const own = { API_PORT: String(await freePort()), SNAPSHOT_INTERVAL_MS: '600000' };
     const first = await start(file, own);
     await strictlyReady(first);
