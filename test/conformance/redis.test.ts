@@ -41,6 +41,7 @@ describe('clients of Redis, on nodes that keep half of a table each', function (
         KAFKA_PARTITIONS: '4',
         PARTITIONER: 'murmur2',
         ...patientWithPeers,
+        REDIS_ATOMIC_MSET: 'false',
         REDIS_TRANSACTION_MAX_MS: '60000',
       };
       nodes.push(await NodeProcess.start({ ...table, SHARD: shard, REPLICAS: '1', REDIS_PORT: String(port) }));

@@ -3,7 +3,7 @@ import { Cluster } from '../support/model/cluster.ts';
 import { Stage } from '../support/model/stage.ts';
 import { Topic } from '../support/model/topic.ts';
 
-describe('MSET at nodes with REDIS_ATOMIC_MSET', () => {
+describe('MSET at several nodes', () => {
   const rights = { app: ['admin'], part: ['read:*/own', 'write:*/own'], writer: ['write'], reader: ['read'] };
   let stage: Stage;
   let topic: Topic;
@@ -20,7 +20,7 @@ describe('MSET at nodes with REDIS_ATOMIC_MSET', () => {
 
   async function start(partitions: number): Promise<void> {
     topic = await Topic.create(stage, `mset-${partitions}`, partitions);
-    const environment = { BROKER_LIST: stage.broker.brokerList, KAFKA_TOPIC: topic.name, REDIS_ATOMIC_MSET: 'true' };
+    const environment = { BROKER_LIST: stage.broker.brokerList, KAFKA_TOPIC: topic.name };
     cluster = new Cluster({ size: 2, shard: false, environment, rights });
     await cluster.start([0, 1]);
   }

@@ -38,7 +38,12 @@ for (const [setup, { shard, environment }] of Object.entries(setups)) {
       await users.produce(rows(['u1', 'Ana'], ['i1', 'decoy'], ['items:i1', 'hidden'], ['other:1', 'colon']));
       await items.produce(rows(['i1', 'cup'], ['secret', 'price']));
       await fixed.produce(rows(['f1', '{"name":"pen"}']));
-      const settings = { BITACORA_REDIS_PREFIXES: 'true', REDIS_SPLIT_TRANSACTIONS: 'true', ...environment };
+      const settings = {
+        BITACORA_REDIS_PREFIXES: 'true',
+        REDIS_SPLIT_TRANSACTIONS: 'true',
+        REDIS_ATOMIC_MSET: 'false',
+        ...environment,
+      };
       cluster = new Cluster({
         size: 2,
         shard,
