@@ -7,7 +7,7 @@ import type { LogLevel } from '../runtime/log-levels.ts';
 import { type Logger, logWriter } from '../runtime/logger.ts';
 import type { IssuerSettings } from '../runtime/logins/settings.ts';
 import { packageFile } from '../runtime/package-file.ts';
-import type { ViewGuard } from '../runtime/view-guards.ts';
+import type { Guards } from '../runtime/view-guards.ts';
 import { newLockToken } from './folder-lock.ts';
 import type { BrokerOptions } from './options.ts';
 
@@ -27,7 +27,7 @@ export interface WorkerData extends WorkerInput {
 
 export type ToWorker =
   | { readonly kind: 'start'; readonly data: WorkerData }
-  | { readonly kind: 'access'; readonly issuers: readonly IssuerSettings[]; readonly guards: readonly ViewGuard[] }
+  | { readonly kind: 'access'; readonly issuers: readonly IssuerSettings[]; readonly guards: Guards }
   | { readonly kind: 'stop' }
   | { readonly kind: 'metrics'; readonly id: number };
 
@@ -126,7 +126,7 @@ export class HostedBroker implements Service {
    * Updates the identity providers whose JWTs the broker accepts, and the views by which it judges the access file.
    * Both also apply if the broker's thread is restarted.
    */
-  changeAccess(issuers: readonly IssuerSettings[], guards: readonly ViewGuard[]): void {
+  changeAccess(issuers: readonly IssuerSettings[], guards: Guards): void {
     this.#input = { ...this.#input, options: { ...this.#input.options, issuers, guards } };
     this.#send({ kind: 'access', issuers, guards });
   }

@@ -11,7 +11,7 @@ import {
 } from '../runtime/options/option-types.ts';
 import { byteSize, milliseconds } from '../runtime/options/quantities.ts';
 import type { Options } from '../runtime/options/read-options.ts';
-import type { ViewGuard } from '../runtime/view-guards.ts';
+import type { Guards } from '../runtime/view-guards.ts';
 import { defaultGroupSettings } from './groups/settings.ts';
 import type { ListenerOptions } from './server/broker-server.ts';
 import type { FlushPolicy } from './storage/log-types.ts';
@@ -29,7 +29,7 @@ export interface BrokerOptions {
   /** The identity providers whose JWTs the broker accepts when it starts. The list can be changed later. */
   readonly issuers?: readonly IssuerSettings[] | undefined;
   /** The views of the node that hosts the broker. No right to write may get around them. */
-  readonly guards?: readonly ViewGuard[] | undefined;
+  readonly guards?: Guards | undefined;
   readonly connectionsMax: number;
   /**
    * The size limit of a request. If undefined, the limit is `requestBytesPreset`, or more if a topic allows larger

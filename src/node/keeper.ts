@@ -1,4 +1,4 @@
-import { NamedView } from '../query/named-view.ts';
+import { NamedView, type ViewSettings } from '../query/named-view.ts';
 import { type Clock, pause } from '../runtime/clock.ts';
 import { BitacoraError, FatalError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
@@ -77,6 +77,8 @@ export class TableKeeper implements Service {
   readonly #closing = new Map<string, Promise<void>>();
   /** Aborting a topic's controller ends the comparison of its snapshot, which would delay a stop or a new reading. */
   readonly #hurries = new Map<string, AbortController>();
+  /** The JSON of the views that were checked against the relations in service. */
+  #checkedViews: ReadonlySet<string> = new Set();
   #cancel: () => void = () => {};
   #isRetired = false;
   #isStopped = false;
@@ -252,11 +254,19 @@ export class TableKeeper implements Service {
 
   #publish(): void {
     const viewsByTable = new Map(this.#list.map(({ name, views }) => [name, views]));
+    if (!this.#changeover.isBehind) {
+      this.#checkedViews = new Set(this.#list.flatMap(({ views = [] }) => views.map((view) => JSON.stringify(view))));
+    }
+    // The former relations could let the includes or writes of a new view reach other companies.
+    const safe = (view: ViewSettings): ViewSettings => {
+      const { insert: _insert, update: _update, delete: _delete, ...reading } = view;
+      return this.#checkedViews.has(JSON.stringify(view)) ? view : { ...reading, relations: [] };
+    };
     for (const { name, serving } of this.#slots.values()) {
       serving.table.relations = this.#changeover.relationsOf(name);
       // A changed view may take rights away, so it applies at once, even during a swap.
       const views = viewsByTable.get(name) ?? [];
-      serving.table.views = new Map(views.map((view) => [view.name, new NamedView(view)]));
+      serving.table.views = new Map(views.map((view) => [view.name, new NamedView(safe(view))]));
     }
     for (const slot of this.#slots.values()) this.#markGuests(slot);
     const beside = [...this.#slots.values()].flatMap((slot) => slot.beside.map(({ table }) => table));

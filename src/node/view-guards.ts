@@ -1,13 +1,27 @@
 import type { Includable, PlannedInclude } from '../query/include-plan.ts';
-import { NamedView } from '../query/named-view.ts';
-import type { ViewGuard } from '../runtime/view-guards.ts';
+import { NamedView, type ViewSettings } from '../query/named-view.ts';
+import type { Guards, ViewGuard } from '../runtime/view-guards.ts';
 import { includesOf } from './includable.ts';
 import { type TableSettings, takesWrites } from './table-settings.ts';
 
 type Plan = readonly PlannedInclude<Includable>[];
 
+export function guardsOf(tables: readonly TableSettings[], issuers: Guards['issuers'] = []): Guards {
+  const tests = ({ where, update, delete: deletion }: ViewSettings, claim: string): boolean =>
+    [where, update?.where, deletion?.where].some((json) => json?.includes(`"$claim":"${claim}"`));
+  const views = tables.flatMap((table) => table.views ?? []);
+  return {
+    writes: writeGuardsOf(tables),
+    issuers,
+    subjectViews: views.filter((view) => tests(view, 'sub') && !tests(view, 'iss')).map(({ name }) => name),
+    cutTopics: tables
+      .filter(({ keep, keepFields, keepWhere }) => keep === 'rows' && (keepFields ?? keepWhere) !== undefined)
+      .map(({ topic }) => topic),
+  };
+}
+
 /** Lists, for each view, the tables whose fields decide what it shows. */
-export function guardsOf(tables: readonly TableSettings[]): ViewGuard[] {
+function writeGuardsOf(tables: readonly TableSettings[]): ViewGuard[] {
   const byName = new Map(tables.map((table) => [table.name, table]));
   return tables.flatMap(({ name: own, views = [] }) =>
     views.flatMap((settings) => {

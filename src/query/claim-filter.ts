@@ -64,9 +64,13 @@ export class ClaimFilter {
 
   /**
    * Returns the filter with each placeholder replaced by that claim. Returns the error `access_denied` if a claim is
-   * missing, or has a value that the filter cannot use.
+   * missing, or has a value that the filter cannot use. `narrow` may change the filter's JSON.
    */
-  bind(claims: Claims | undefined, types: FieldTypes | undefined): Filter | BitacoraError {
+  bind(
+    claims: Claims | undefined,
+    types: FieldTypes | undefined,
+    narrow = (json: string) => json,
+  ): Filter | BitacoraError {
     const refusal = (need: string): BitacoraError => lacksClaim(this.#view, need);
     const where = orError(() =>
       withClaims(this.#json, (name, operator, separator) => {
@@ -89,7 +93,7 @@ export class ClaimFilter {
       }),
     );
     if (where instanceof BitacoraError) return where;
-    const filter = orError(() => Filter.parse(where).typed(types));
+    const filter = orError(() => Filter.parse(narrow(where)).typed(types));
     // The client must not get the filter's own error, which may name hidden fields.
     if (filter instanceof BitacoraError) return refusal('whose claims are valid text, within the limits of a filter');
     return filter;

@@ -6,6 +6,7 @@ import { Filter } from './filter.ts';
 import { type Include, includeLimits, type Link, parseIncludes, tooDeep, tooMany } from './include.ts';
 import { checkKeptQuery } from './kept-query.ts';
 import type { Order } from './order.ts';
+import { withSameKinds } from './same-kinds.ts';
 
 /** The setting `relations` of a table. */
 export class Relations {
@@ -108,6 +109,15 @@ export function checkHaveFields(plan: readonly PlannedInclude<unknown>[]): void 
     if (fields === undefined) throw invalid(`The relation ${shown(name)} needs "fields" before a view can include it.`);
     checkHaveFields(include);
   }
+}
+
+/** Returns the plan as a view runs it. See `withSameKinds`. */
+export function narrowedForView<T extends Includable>(plan: readonly PlannedInclude<T>[]): PlannedInclude<T>[] {
+  return plan.map((each) => ({
+    ...each,
+    where: each.where && Filter.parse(withSameKinds(each.where.json)).typed(each.source.types),
+    include: narrowedForView(each.include),
+  }));
 }
 
 function mergedWithRelation(given: Include, { name: table, relations }: Includable): Include {

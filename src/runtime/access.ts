@@ -9,7 +9,7 @@ import type { Logger } from './logger.ts';
 import { getOrAdd } from './maps.ts';
 import { type Trouble, trouble } from './troubles.ts';
 import { isLimit, type Limits, parseLimits } from './user-limits.ts';
-import { conflictsOf, type ViewGuard } from './view-guards.ts';
+import { conflictsOf, type Guards, noGuards } from './view-guards.ts';
 
 /**
  * A kind of access that a client may have. `admin` includes the other rights, and the actions that only operators may
@@ -285,7 +285,7 @@ export interface AccessListOptions {
   /** The path of the access file, from ACCESS_FILE. */
   readonly path: string;
   /** The file must give no right to write that gets around these views. */
-  readonly guards?: readonly ViewGuard[] | undefined;
+  readonly guards?: Guards | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -298,7 +298,7 @@ export class AccessList implements Service {
   readonly name = 'access control';
   readonly #options: AccessListOptions;
   readonly #file: WatchedFiles;
-  #guards: readonly ViewGuard[];
+  guards: Guards;
   /** The text of each line in force. */
   #lines: readonly string[] = [];
   /** All lines by `Entry.key`. Each change of the file replaces the map. */
@@ -310,8 +310,8 @@ export class AccessList implements Service {
   /** Throws a `FatalError` if the file cannot be used. */
   constructor(options: AccessListOptions) {
     this.#options = options;
-    const { path, guards = [] } = options;
-    this.#guards = guards;
+    const { path, guards = noGuards } = options;
+    this.guards = guards;
     this.#file = new WatchedFiles({ ACCESS_FILE: path }, { mayBeEmpty: true });
     try {
       this.#take(this.#file.texts[0]!);
@@ -331,14 +331,14 @@ export class AccessList implements Service {
   }
 
   /** Throws a `FatalError` if a line in force cannot go with these views. */
-  check(guards: readonly ViewGuard[]): void {
+  check(guards: Guards): void {
     const [conflict] = conflictsOf([...this.entries.values()], guards).values();
     if (conflict !== undefined) throw new FatalError(`ACCESS_FILE ${JSON.stringify(this.#options.path)}, ${conflict}`);
   }
 
   /** Judges the file by other views. One that was refused because of the former views may now be taken. */
-  changeGuards(guards: readonly ViewGuard[]): void {
-    this.#guards = guards;
+  changeGuards(guards: Guards): void {
+    this.guards = guards;
     const hasConflict = conflictsOf([...this.entries.values()], guards).size > 0;
     if (!this.#file.isLost && (hasConflict || this.troubles.length > 0)) this.#reload();
   }
@@ -360,7 +360,7 @@ export class AccessList implements Service {
   /** Puts the lines of `text` in force. Throws a `FatalError`, and changes nothing, if one has a mistake. */
   #take(text: string): void {
     const entries = parseAccessFile(text);
-    const [conflict] = conflictsOf([...entries.values()], this.#guards).values();
+    const [conflict] = conflictsOf([...entries.values()], this.guards).values();
     if (conflict !== undefined) throw new FatalError(conflict);
     this.#lines = linesOf(text).filter((line) => !/^(#|$)/.test(line));
     this.entries = entries;
@@ -382,7 +382,7 @@ export class AccessList implements Service {
   #keep({ message }: Error): void {
     const present = new Set(this.#file.isLost ? [] : linesOf(this.#file.texts[0]!));
     const entries = [...this.entries.values()];
-    const conflicts = conflictsOf(entries, this.#guards);
+    const conflicts = conflictsOf(entries, this.guards);
     this.#take(this.#lines.filter((line, at) => present.has(line) && !conflicts.has(entries[at]!)).join('\n'));
     const ignored = 'ACCESS_FILE has changed but cannot be used, so only its unchanged lines give rights';
     this.troubles = [trouble('access_file_ignored', ignored)];

@@ -1,9 +1,21 @@
 import { grantsNaming } from './grant-index.ts';
 import { groupBy } from './maps.ts';
 
+/** What the configuration demands of the access file. It is plain data, so that it can be sent to the broker's thread. */
+export interface Guards {
+  readonly writes: readonly ViewGuard[];
+  readonly issuers: readonly { readonly name: string; readonly sharesSubjects?: boolean | undefined }[];
+  /** Lists the views that tell users apart by the claim `sub`, and not by `iss` too. */
+  readonly subjectViews: readonly string[];
+  /** Lists the topics of the tables with `keepFields` or `keepWhere`, whose records have what the tables hide. */
+  readonly cutTopics: readonly string[];
+}
+
+export const noGuards: Guards = { writes: [], issuers: [], subjectViews: [], cutTopics: [] };
+
 /**
  * Names a table whose fields decide what a view shows. A right to write goes by keys, so whoever has one can choose
- * these fields. It is plain data, so that it can be sent to the broker's thread.
+ * these fields.
  */
 export interface ViewGuard {
   readonly view: string;
@@ -21,7 +33,7 @@ interface Grant {
   readonly right: string;
   readonly table: string | undefined;
   readonly prefix: string;
-  readonly claims?: readonly unknown[];
+  readonly claims?: readonly { readonly name: string }[];
 }
 
 /** The members of a line of the access file that matter here. Only a line for JWTs has a `condition`. */
@@ -32,10 +44,11 @@ interface Entry {
 }
 
 /** Returns why each of these lines of the access file cannot go with the views. It leaves out those that can. */
-export function conflictsOf(entries: readonly Entry[], guards: readonly ViewGuard[]): Map<Entry, string> {
+export function conflictsOf(entries: readonly Entry[], all: Guards): Map<Entry, string> {
+  const guards = all.writes;
   const byTable = groupBy(guards, ({ table }) => table);
   const byTopic = groupBy(guards, ({ topic }) => topic);
-  const conflicts = new Map<Entry, string>();
+  const conflicts = subjectConflictsOf(entries, all);
   for (const entry of guards.length === 0 ? [] : entries) {
     const guard = entry.grants
       .filter((grant) => grants(grant, 'write'))
@@ -50,6 +63,36 @@ export function conflictsOf(entries: readonly Entry[], guards: readonly ViewGuar
       entry,
       `"${entry.name}" may write to table "${table}", whose fields decide what view "${view}" shows. Even with a prefix, a user could choose these fields to reach the rows of others, or add to them. Remove that right, and let users write through a view (docs/VIEWS.md#writes). ${cure}`,
     );
+  }
+  return conflicts;
+}
+
+/** Finds the lines that give a user the keys or rows of another issuer's user with the same `sub`. */
+function subjectConflictsOf(entries: readonly Entry[], { issuers, subjectViews }: Guards): Map<Entry, string> {
+  const conflicts = new Map<Entry, string>();
+  const views = new Set<string | undefined>(subjectViews);
+  const uses = (issuers.length < 2 ? [] : entries).flatMap((entry) =>
+    entry.grants.flatMap(({ table, prefix, claims = [] }) => {
+      const issuer = issuers.find(({ name }) => name === entry.condition?.issuer);
+      const has = (claim: string): boolean => claims.some(({ name }) => name === claim);
+      if (issuer === undefined || has('iss') || !(has('sub') || views.has(table))) return [];
+      return { entry, issuer, table, scope: views.has(table) ? table! : JSON.stringify([prefix, claims]) };
+    }),
+  );
+  for (const alike of groupBy(uses, ({ scope }) => scope).values()) {
+    for (const { entry, issuer, table } of alike) {
+      const other = alike.find(
+        (each) =>
+          each.issuer !== issuer &&
+          !(each.issuer.sharesSubjects && issuer.sharesSubjects) &&
+          (table ?? each.table) === (each.table ?? table),
+      );
+      if (other === undefined) continue;
+      conflicts.set(
+        entry,
+        `issuers "${issuer.name}" and "${other.issuer.name}" may give two users the same "sub", who would then share their rows of "${table ?? other.table ?? '*'}". Give each issuer its own prefix, or let the view test the claim "iss" too. If one "sub" never names two users, give both issuers "sharesSubjects: true".`,
+      );
+    }
   }
   return conflicts;
 }

@@ -38,7 +38,7 @@ import { startTracing } from '../runtime/tracing.ts';
 import { registerTroubles, type Trouble, trouble, troublesOf } from '../runtime/troubles.ts';
 import { tuneThread } from '../runtime/tune-thread.ts';
 import { packageVersion } from '../runtime/version.ts';
-import type { ViewGuard } from '../runtime/view-guards.ts';
+import type { Guards } from '../runtime/view-guards.ts';
 import { maxMessageBytesFor } from '../table/key-limits.ts';
 import { MemoryBudget } from '../table/memory/memory-budget.ts';
 import { type Config, sharedSettings, topicsOf } from './config/config.ts';
@@ -110,7 +110,7 @@ export function createNode(
   const metrics = new Metrics();
   const { apiHost: host, apiPort, valueBytesMax } = config;
   const self = { id: config.nodeId, instance: randomUUID(), socket: config.avroSocket };
-  let guards = config.accessFile === undefined ? [] : guardsOf(config.tables);
+  let guards = guardsOf(config.accessFile === undefined ? [] : config.tables, config.issuers);
   const { hosted, broker } = config.mayHostBroker ? localBroker(config, guards, clock, logger, metrics) : {};
   const limits = memoryLimitsOf(config);
   const memory = new MemoryBudget(limits.memoryMax);
@@ -184,7 +184,7 @@ export function createNode(
   tables.whyNoLogins = () => access?.logins.whyNotReady;
   if (tableSource !== undefined && access !== undefined) {
     tableSource.onIssuers = (changed, changeTables, list) => {
-      const next = list === undefined ? guards : guardsOf(list);
+      const next = list === undefined ? guards : guardsOf(list, changed);
       access.file!.check(next);
       access.logins.changeIssuers(changed, changeTables);
       guards = next;
@@ -385,7 +385,7 @@ function step(name: string, steps: Partial<Omit<Service, 'name'>>): Service {
  */
 function localBroker(
   config: Config,
-  guards: readonly ViewGuard[],
+  guards: Guards,
   clock: Clock,
   logger: Logger,
   metrics: Metrics,

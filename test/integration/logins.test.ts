@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
+import { metadataApi } from '../../src/kafka/protocol/messages/metadata.ts';
 import { saslAuthenticateApi } from '../../src/kafka/protocol/messages/sasl-authenticate.ts';
 import { saslHandshakeApi } from '../../src/kafka/protocol/messages/sasl-handshake.ts';
 import { WireClient } from '../support/broker/wire-client.ts';
@@ -95,6 +96,18 @@ describe('the issuers of CONFIG_FILE', () => {
     expect([await put(), await query()]).to.deep.equal([403, 200]);
     configure(issuer.yaml());
     await until(async () => (await put()) === 200);
+  });
+
+  it('read no topic at the broker whose table hides fields', async () => {
+    file.write('users jwt:acme/sub read\n');
+    const cut = 'cut: { valueFormat: json, keep: rows, keepFields: [id], createTopic: true }';
+    configure(`${issuer.yaml()}tables: { whole: { createTopic: true }, ${cut} }\n`);
+    const node = await NodeProcess.start({ CONFIG_FILE: configFile });
+    cleanUps.push(() => node.kill());
+    await node.ready();
+    const topics = [{ name: 'whole' }, { name: 'cut' }];
+    const answer = await (await kafkaClient()).ask(metadataApi, { topics }, { version: 8 });
+    expect(answer.topics.map(({ errorCode }) => errorCode)).to.deep.equal([0, 29]);
   });
 
   it('count for "bitacora broker", until they leave the file [release]', async () => {

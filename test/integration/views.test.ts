@@ -22,6 +22,27 @@ describe('the views of a node', function () {
     rmSync(folder, { recursive: true });
   });
 
+  it('include nothing by relations that the file has changed, while these wait for a swap', async function () {
+    const { brokerList } = await sharedKafka(this);
+    const topic = freshTopicName('staff');
+    const path = join(folder, 'bitacora.json');
+    const configure = (own: object, fields: string[], views?: object): void => {
+      const relations = { boss: { table: 'staff', key: 'boss', fields } };
+      writeFileSync(`${path}.new`, JSON.stringify({ clusterName: topic, tables: { staff: { ...own, relations } }, views }));
+      renameSync(`${path}.new`, path);
+    };
+    const statusOf = async (more = '') => (await node!.fetch(`/rpc/query?table=people${more}`)).status;
+    configure({ topic, createTopic: true }, ['name', 'pay']);
+    node = await InProcessNode.start({ BROKER_LIST: brokerList, CONFIG_FILE: path, DATA_DIR: folder });
+    await node.ready();
+    const views = { people: { table: 'staff', fields: ['name'], relations: ['boss'] } };
+    configure({ topic: `${topic}-missing` }, ['name'], views);
+    await until(async () => (await statusOf()) === 200);
+    expect(await statusOf('&include=boss')).to.equal(400);
+    configure({ topic, createTopic: true }, ['name'], views);
+    await until(async () => (await statusOf('&include=boss')) === 200);
+  });
+
   it('follow the file and a swap, on change events', async function () {
     const kafka = await sharedKafka(this);
     const topics = [freshTopicName('staff'), freshTopicName('staff')];

@@ -5,14 +5,14 @@ import { WireError } from '../../kafka/protocol/wire.ts';
 import { AccessList, type Entry, hashOf, newToken } from '../../runtime/access.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import { Logins, type LoginsOptions, type Token, tokenOf } from '../../runtime/logins/logins.ts';
-import type { ViewGuard } from '../../runtime/view-guards.ts';
+import type { Guards } from '../../runtime/view-guards.ts';
 import { ClientAccess, type TopicsInUse } from './client-access.ts';
 import { needsByApi } from './rights.ts';
 
 export interface BrokerAccessOptions extends Omit<LoginsOptions, 'list'> {
   /** The path of the access file (the setting ACCESS_FILE). If it is undefined, every client may do everything. */
   readonly path: string | undefined;
-  readonly guards?: readonly ViewGuard[] | undefined;
+  readonly guards?: Guards | undefined;
   /** The folder to which the broker writes the token that nodes on this machine log in with. */
   readonly folder: string;
   readonly topicsInUse: TopicsInUse;
@@ -46,7 +46,7 @@ export class BrokerAccess implements Service {
   readonly #options: BrokerAccessOptions;
   /** The logins of clients, or undefined if there is no access file. */
   readonly logins: Logins | undefined;
-  readonly file: Pick<AccessList, 'changeGuards'> | undefined;
+  readonly file: Pick<AccessList, 'guards' | 'changeGuards'> | undefined;
   /** The access entry that nodes on this machine log in with. */
   #node: Entry | undefined;
 
@@ -109,6 +109,7 @@ export class BrokerAccess implements Service {
     return new ClientAccess({
       entry: () =>
         login === undefined ? anybody : (this.#find(login.token ?? { key: login.key }) ?? { ...login, grants: [] }),
+      isCut: (topic) => this.file?.guards.cutTopics.includes(topic) === true,
       needs: needsByApi[api]!,
       topicsInUse,
       audit: (kind, resource) =>

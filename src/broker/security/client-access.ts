@@ -21,6 +21,8 @@ export interface ClientAccessOptions {
    */
   readonly entry: () => Entry;
   readonly needs: Needs;
+  /** Whether the topic's table hides some of its fields or rows, so that it takes `admin` to read the records. */
+  readonly isCut: (topic: string) => boolean;
   readonly topicsInUse: TopicsInUse;
   /** Logs a refusal. */
   readonly audit: (kind: ResourceKind, name: string) => void;
@@ -88,7 +90,7 @@ export class ClientAccess {
     // by which nodes find each other.
     const isSpecial = isInternalTopic(topic) || topic.endsWith(membersSuffix);
     const grants = this.#entry.grants.filter(({ table }) => table !== undefined || !isSpecial);
-    return this.#isAdmin || prefixesOf({ grants }, right, topic).includes('');
+    return this.#isAdmin || prefixesOf({ grants }, this.#needed(right, topic), topic).includes('');
   }
 
   /** Whether the client has the right to at least one topic. */
@@ -96,11 +98,15 @@ export class ClientAccess {
     return this.#entry.grants.some((grant) => grant.prefix === '' && [right, 'admin'].includes(grant.right));
   }
 
+  #needed(right: Right, topic: string): Right {
+    return right === 'read' && this.#options.isCut(topic) ? 'admin' : right;
+  }
+
   #lack(kind: ResourceKind, name: string): string {
     const { topic: right = 'any' } = this.#options.needs;
     switch (kind) {
       case 'topic':
-        return `lacks ${right === 'any' ? 'a right' : `the right "${right}"`} to topic "${name}"`;
+        return `lacks ${right === 'any' ? 'a right' : `the right "${this.#needed(right, name)}"`} to topic "${name}"`;
       case 'group':
         return `may not read all topics of group "${name}"`;
       case 'transaction':

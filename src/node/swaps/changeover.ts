@@ -93,6 +93,11 @@ export class Changeover {
     this.advance();
   }
 
+  /** Whether some table still serves other relations than the configuration has. */
+  get isBehind(): boolean {
+    return [...this.#wanted.keys()].some((table) => this.#changes(table));
+  }
+
   relationsOf(table: string): Relations {
     return this.#served.get(table) ?? none;
   }

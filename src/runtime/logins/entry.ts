@@ -20,7 +20,7 @@ export function entryOfLogin(key: string, login: Login, lines: readonly JwtLine[
   const { issuer, claims } = login;
   const matching = lines.filter(({ condition }) => condition.issuer === issuer && matches(claims, condition));
   const { grants, lack } = sharedGrantsOf(lines, matching, claims);
-  // Percent-encode the user's name to ASCII. Nodes of all releases store a write's author with one byte for each
+  // Percent-encode the user's name to ASCII. Nodes store a write's author with one byte for each
   // character, so two names that are not ASCII could otherwise be stored as the same author.
   const user = String(claims.sub).replace(/[^ -$&-~]+/g, encodeURIComponent);
   // The slash keeps this name from colliding with the name of a token in the access file, because those names cannot

@@ -17,6 +17,8 @@ export interface IssuerSettings {
   readonly consoleClient?: string | undefined;
   readonly consoleParameters?: Readonly<Record<string, string>> | undefined;
   readonly allowHttp?: boolean | undefined;
+  /** Whether a `sub` names the same user, or nobody, at all other issuers with this setting. */
+  readonly sharesSubjects?: boolean | undefined;
 }
 
 const namePattern = '^[\\w.-]{1,64}$';
@@ -41,6 +43,10 @@ const properties = {
     description: 'Further parameters of the console’s login, such as scope, audience or resource.',
     type: 'object',
     additionalProperties: { type: ['string', 'number'] },
+  },
+  sharesSubjects: {
+    description: 'Says that a claim "sub" names the same user, or nobody, at all issuers with this setting.',
+    enum: [true, false, 'on', 'off'],
   },
   allowHttp: { description: 'Allows http: for an issuer on another machine.', enum: [true, false, 'on', 'off'] },
 };
@@ -125,6 +131,7 @@ function issuerIn(entry: YamlValue, folder: string): IssuerSettings {
     consoleClient,
     consoleParameters,
     allowHttp,
+    ...(own.has('sharesSubjects') && { sharesSubjects: valueIn(own.get('sharesSubjects')!, boolean) }),
   };
 }
 

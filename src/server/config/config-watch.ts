@@ -1,4 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
+import { attempt } from '../../formats/codec.ts';
+import { membersOf } from '../../formats/json/text.ts';
 import { includesOf } from '../../node/includable.ts';
 import { defaultTableChange } from '../../node/last-served.ts';
 import type { TableList, TableSource } from '../../node/table-settings.ts';
@@ -6,18 +8,18 @@ import type { Clock } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { fileNameOf } from '../../runtime/options/file-options.ts';
-import { readLoosely } from '../../runtime/options/yaml-file.ts';
+import { parseYaml, readLoosely } from '../../runtime/options/yaml-file.ts';
 import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import { type ConfigFile, type FileContent, parseConfigFile } from './config-file.ts';
 
 const ignored =
-  'CONFIG_FILE has changed but cannot be used, so the node only withdraws the views and issuers that differ';
+  'CONFIG_FILE has changed but cannot be used, so the node only withdraws removed tables, and views and issuers that differ';
 const needsRestart = 'CONFIG_FILE has changes that need a restart of the node';
 
 /**
  * Watches CONFIG_FILE, and passes changes of its tables and issuers to the running node. It logs the other changes,
- * which need a restart. A file with a mistake adds nothing, but still withdraws the views and issuers that it no longer
- * has unchanged.
+ * which need a restart. A file with a mistake adds nothing, but still withdraws the tables that it lacks, and the views
+ * and issuers that it no longer has unchanged.
  */
 export class ConfigWatch implements TableSource {
   /**
@@ -112,24 +114,49 @@ export class ConfigWatch implements TableSource {
 
   #withdraw(change: (tables: TableList) => void): void {
     const isUnchanged = comparisonWith(this.#text, this.#file.watched);
+    const removed = this.#removedTables();
     const byName = new Map(this.#tables.map((table) => [table.name, table]));
     // The relations of a view's tables say which rows and fields it includes.
     const keepsRelations = (table: string, plan: ReturnType<typeof includesOf>): boolean =>
       plan.every(
         ({ name, source, include }) =>
-          isUnchanged('tables', table, 'relations', name) && keepsRelations(source.name, include),
+          isUnchanged('tables', table, 'relations', name) &&
+          !removed.includes(source.name) &&
+          keepsRelations(source.name, include),
       );
-    const tables = this.#tables.map((table) => {
+    const staying = this.#tables.filter(({ name }) => !removed.includes(name));
+    const tables = staying.map((table) => {
       const views = table.views?.filter(
         (view) => isUnchanged('views', view.name) && keepsRelations(table.name, includesOf(view, table.name, byName)),
       );
-      return views?.length === table.views?.length ? table : { ...table, views };
+      // A table stays open for as long as a relation reads it.
+      const all = membersOf(table.relations ?? '{}');
+      const kept = all.filter(([, json]) => !removed.some((name) => json.includes(`"table":"${name}"`)));
+      const json = `{${kept.map(([name, relation]) => `${JSON.stringify(name)}:${relation}`)}}`;
+      return { ...table, views, relations: kept.length === all.length ? table.relations : json };
     }) as unknown as TableList;
     this.#issuers = this.#issuers.filter(({ name }) => isUnchanged('issuers', name));
     this.onIssuers(this.#issuers, () => {
-      if (tables.some((table, at) => table !== this.#tables[at])) change(tables);
+      if (JSON.stringify(tables) !== JSON.stringify(this.#tables)) change(tables);
     });
     this.#tables = tables;
+  }
+
+  /**
+   * Lists the tables that a refused file has dropped. A closed table must be read again, so a file that is cut off or
+   * no YAML closes none. The default table stays, or another would get its requests.
+   */
+  #removedTables(): string[] {
+    const { path, watched, tables } = this.#file;
+    const listed = attempt(() => {
+      checkEnd(path, this.#text, watched.texts[0]!);
+      return parseYaml(path, watched.texts[0]!)
+        .entries()
+        .find(({ name }) => name === 'tables')
+        ?.entries();
+    });
+    if (tables === undefined || watched.isLost || listed === undefined) return [];
+    return this.#tables.slice(1).flatMap(({ name }) => (listed.some((each) => each.name === name) ? [] : name));
   }
 
   #logOverridden(logger: Logger, { variables }: FileContent): void {

@@ -53,7 +53,7 @@ export class ViewWriteApi extends ApiGroup {
     const text = Buffer.from(withPatches(json!, patches));
     const write = { key, value: { text, form: 'json' }, contentType: 'application/json' } as const;
     // The client has no right to the table, whose rows tell the format which schema to use.
-    const encoded = await discreetly(this.#rowBytesMax, async () => encode(new Rights(table, undefined), write));
+    const encoded = await discreetly(async () => encode(new Rights(table, undefined), write));
     const { contentType, headers } = encoded;
     const value = encoded.value!;
     const stored = { latin1: value.toString('latin1'), contentType };
@@ -199,7 +199,7 @@ export class ViewWriteApi extends ApiGroup {
     const { author } = this.rights;
     // A write that bypassed the owner could move the row out of the view while the owner judges it.
     await writes.beginOwners(change.key);
-    return discreetly(this.#rowBytesMax, () =>
+    return discreetly(() =>
       keys.write<Executed<Result>>({
         changes: [change],
         view: View.all,
@@ -234,10 +234,10 @@ export function viewTakesNo({ name, rules }: NamedView, what: string): BitacoraE
 }
 
 /** Replaces the errors whose text may quote or measure what the view hides: fields of a row, or other rows. */
-async function discreetly<T>(rowBytesMax: number, work: () => Promise<T>): Promise<T> {
+async function discreetly<T>(work: () => Promise<T>): Promise<T> {
   const outcome = await errorAsAnswer(work);
   if (!(outcome instanceof BitacoraError)) return outcome;
-  const { code, detail, facts } = outcome;
+  const { code, facts } = outcome;
   if (code === 'value_mismatch' || code === 'value_not_json') {
     const general =
       'The row would not fit the schema of its table. Nothing was written. Check the types of its values.';
@@ -248,8 +248,7 @@ async function discreetly<T>(rowBytesMax: number, work: () => Promise<T>): Promi
       'There is no room for this row, so nothing was written. Delete rows, or have the table\'s "sizeMax" or the node\'s MEMORY_MAX raised.';
     throw new BitacoraError(code, general);
   }
-  // The view's own refusal reveals nothing. The comparison of texts serves owners of 0.4.0, which send no facts.
-  const isOfView = facts?.rowBytesMax !== undefined || detail === rowTooLarge(rowBytesMax).detail;
-  if (code !== 'value_too_large' || isOfView) throw outcome;
+  // The view's own refusal reveals nothing.
+  if (code !== 'value_too_large' || facts?.rowBytesMax !== undefined) throw outcome;
   throw new BitacoraError(code, 'The row would be larger than its table allows. Nothing was written.');
 }

@@ -1,6 +1,6 @@
 import { invalid, shown } from '../../formats/documents/path.ts';
 import { parseIncludes } from '../../query/include.ts';
-import { checkHaveFields, type PlannedInclude, planIncludes } from '../../query/include-plan.ts';
+import { checkHaveFields, narrowedForView, type PlannedInclude, planIncludes } from '../../query/include-plan.ts';
 import { orError } from '../../runtime/errors.ts';
 import type { Consistency } from '../consistency.ts';
 import { type Client, Rights } from '../rights.ts';
@@ -41,7 +41,7 @@ export class Includes {
     const { named, client } = own;
     const asked = parseIncludes(text);
     named?.checkIncludes(asked);
-    this.plan = planIncludes(asked, this.own, (name) => {
+    const plan = planIncludes(asked, this.own, (name) => {
       const known = sources.find((source) => source.name === name);
       if (known !== undefined) return known;
       others.onIncluded?.(name);
@@ -55,6 +55,7 @@ export class Includes {
       sources.push(source);
       return source;
     });
+    this.plan = named === undefined ? plan : narrowedForView(plan);
     if (named === undefined) this.plan.forEach(checkKeyParts);
     else checkHaveFields(this.plan);
   }

@@ -188,6 +188,18 @@ describe('a view', () => {
     expect(await keysOf({}, { company: 'b' })).to.deep.equal(['b1']);
   });
 
+  it('lets no value of another kind pass a negation', async () => {
+    const values = { a: false, b: true, c: 'true', d: 1, e: null, f: undefined, g: [], h: [false] };
+    const rows = Object.entries(values).map(([key, hidden]) => [key, { company: 7, hidden }]);
+    await start(Object.fromEntries(rows), { where: '{"hidden":{"$ne":true}}' });
+    expect(await keysOf({})).to.deep.equal(['a', 'e', 'f', 'g', 'h']);
+    for (const negation of ['{"$nin":{"$claim":"company"}}', '{"$not":{"$gte":{"$claim":"company"}}}']) {
+      define({ where: `{"$or":[{"company":${negation}}]}` });
+      expect(await keysOf({}, { company: '7' })).to.deep.equal([]);
+      expect(await keysOf({}, { company: 8 })).to.have.length(rows.length);
+    }
+  });
+
   it('ends a claim in $prefix with its separator', async () => {
     const where = '{"unit":{"$prefix":{"$claim":"company","separator":"/"}}}';
     await start(

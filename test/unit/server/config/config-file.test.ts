@@ -412,6 +412,27 @@ describe('CONFIG_FILE', () => {
     }
   });
 
+  it('fails "config check" if users of two issuers could share rows by their "sub"', async () => {
+    const own = { table: 't', fields: ['id'], where: { user: { $claim: 'sub' } } };
+    const views = { own, apart: { ...own, where: { ...own.where, issuer: { $claim: 'iss' } } } };
+    for (const [first, second, sharesSubjects, code] of [
+      ['read:t/{sub}:', 'read:*/{sub}:', false, 1],
+      ['read:own', 'read:own', false, 1],
+      ['read:own read:t/{sub}:', 'read:own read:t/{sub}:', true, 0],
+      ['read:apart read:t/a:{sub}:', 'read:apart read:t/b:{sub}:', false, 0],
+    ] as const) {
+      const issuer = (name: string) => [name, { url: `https://${name}.test`, audience: 'x', sharesSubjects }];
+      const issuers = Object.fromEntries(['a', 'b'].map(issuer));
+      writeFileSync(path, JSON.stringify({ accessFile: 'access.txt', issuers, tables: { t: {} }, views }));
+      writeFileSync(join(folder, 'access.txt'), `x jwt:a/sub ${first}\ny jwt:b/sub ${second}`);
+      const outcome = await run(['config', 'check', path]);
+      expect([outcome.code, JSON.stringify(outcome).includes('sharesSubjects')], first).to.deep.equal([
+        code,
+        code === 1,
+      ]);
+    }
+  });
+
   it('warns that a user with the right to a prefix can fill a table', () => {
     const { tables } = configOf('tables: { t: { sizeMax: 1MiB } }');
     const warningsFor = (right: string) =>
@@ -541,7 +562,7 @@ describe('CONFIG_FILE', () => {
     }
 
     const refused =
-      'error: CONFIG_FILE has changed but cannot be used, so the node only withdraws the views and issuers that differ: ';
+      'error: CONFIG_FILE has changed but cannot be used, so the node only withdraws removed tables, and views and issuers that differ: ';
 
     it('passes on new tables, but neither a comment nor what one read finds', async () => {
       const save = watching('tables: { a }\n');
@@ -596,6 +617,12 @@ views:
         expect((await save(changed)).at(-1)).to.equal('narrowed,including,kept');
         expect((await save(undefined)).at(-1)).to.equal('');
       }
+    });
+
+    it('closes a table that a whole file with a mistake no longer has', async () => {
+      const save = watching('tables: { a: { relations: { r: { table: b, key: k } } }, b, c }\n');
+      expect(await save('tables: { a: {, c }\n')).to.have.length(1);
+      expect((await save('tables: { a, c }\napiPrt: 1\n')).at(-1)).to.equal('a=a/auto,c=c/auto');
     });
 
     it('keeps other options, and names those that need a restart', async () => {
