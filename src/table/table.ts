@@ -89,7 +89,6 @@ export {
   type WatchPosition,
 } from './watch/watch-position.ts';
 export type { Wait, Written } from './write/after-append.ts';
-export { isTime } from './write/operations.ts';
 export type { Rehomed, RehomeRequest } from './write/rehome.ts';
 export type { Ownership } from './write/writes.ts';
 

@@ -1,15 +1,14 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { resultBytesMax } from '../../table/protocol/operation.ts';
-import { isTime, type Operation, type OperationKeys, type Transaction } from '../../table/table.ts';
+import type { Operation, OperationKeys, Transaction } from '../../table/table.ts';
 import { checkGroup } from '../../table/write/write-checks.ts';
 import { fits, keysOf, type Request } from './command.ts';
 import { applyRequest, dataCommands } from './data/data-commands.ts';
 import { wrongType } from './data/hash-record.ts';
 import type { Item } from './data/item.ts';
-import { type ExpiryChange, expiryConditions, setExpiry } from './data/keys.ts';
 import { distinct, Keyspace, type Limits, Refusal, tooSlow, valuesBytesMax } from './data/keyspace.ts';
 import { overflow } from './data/numbers.ts';
-import { add, type Swap, type Swapped, swap } from './data/strings.ts';
+import { add } from './data/strings.ts';
 import { evalCommands, prefixedEvalCommands } from './lua/eval.ts';
 import { bytesIn, ErrorReply, encodeReply, type Reply, type Version } from './resp.ts';
 
@@ -83,63 +82,29 @@ function applyAll(keys: Keyspace, run: Run): Buffer[] {
   });
 }
 
-// Nodes of earlier releases know only the three operations below. Commands that existed in those releases still use
-// these operations, so that they keep working while a cluster is upgraded.
-
 interface Addition extends Keyed {
   readonly amount: bigint;
-  /** Whether the sender understands the result `wrong_type`. Earlier releases would mistake it for a value. */
-  readonly knowsHashes?: true;
 }
 
+/** Runs INCR and its variants. A pipelined INCR takes two thirds more processor time through `redis.run`. */
 export const addOperation: Operation<Addition, bigint | 'not_integer' | 'overflow' | 'wrong_type'> = {
   name: 'redis.add',
   keys: readAndWritten,
   keepsHeaders: () => true,
   accepts: (args) => isKeyed(args) && typeof args.amount === 'bigint',
-  run(transaction, { key, amount, knowsHashes }) {
+  run(transaction, { key, amount }) {
     try {
       return within(transaction, [key], (keys) => add(keys, key, amount));
     } catch (error) {
       if (!(error instanceof ErrorReply)) throw error;
-      if (error === wrongType && knowsHashes) return 'wrong_type';
+      if (error === wrongType) return 'wrong_type';
       return error === overflow ? 'overflow' : 'not_integer';
     }
   },
 };
 
-export const swapOperation: Operation<Swap, Swapped & { readonly isHash?: true }> = {
-  name: 'redis.swap',
-  keys: readAndWritten,
-  accepts: (args) =>
-    isKeyed(args) &&
-    Buffer.isBuffer(args.value) &&
-    (args.expiresAtMs === 'kept' || isTime(args.expiresAtMs)) &&
-    [undefined, 'absent', 'present'].includes(args.onlyIf as string),
-  run(transaction, asked) {
-    try {
-      return within(transaction, [asked.key], (keys) => swap(keys, asked));
-    } catch (error) {
-      if (error !== wrongType) throw error;
-      return { isWritten: false, old: undefined, isHash: true };
-    }
-  },
-};
-
-/** Changes the expiry of a key. The result says whether the key has changed. */
-export const expiryOperation: Operation<ExpiryChange, boolean> = {
-  name: 'redis.expire',
-  keys: ({ key }) => ({ reads: [], writes: [key] }),
-  keepsHeaders: ({ expiresAtMs }) => expiresAtMs !== 0,
-  accepts: (args) =>
-    isKeyed(args) &&
-    isTime(args.expiresAtMs) &&
-    (args.option === undefined || expiryConditions.has(args.option as string)),
-  run: (transaction, change) => within(transaction, [change.key], (keys) => setExpiry(keys, change)),
-};
-
 export function redisOperations(limits?: Limits): readonly Operation[] {
-  return [runOperationOf(limits), addOperation, swapOperation, expiryOperation];
+  return [runOperationOf(limits), addOperation];
 }
 
 /**

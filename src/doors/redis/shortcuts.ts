@@ -7,10 +7,9 @@ import { togetherMax } from '../../table/write/write-checks.ts';
 import { ok } from './command.ts';
 import { dataCommands } from './data/data-commands.ts';
 import { wrongType } from './data/hash-record.ts';
-import { type ExpiryChange, expiryChangeOf, expiryForms, persistenceOf } from './data/keys.ts';
 import { notAnInteger, overflow } from './data/numbers.ts';
 import { counters, pairsOf, type Swap, swapReply, swaps } from './data/strings.ts';
-import { addOperation, expiryOperation, swapOperation } from './operations.ts';
+import { addOperation } from './operations.ts';
 import type { Reply } from './resp.ts';
 import { runAlone } from './running.ts';
 import type { Call, SessionCommand } from './session.ts';
@@ -46,8 +45,7 @@ const refusalsOfBatch: ReadonlySet<ErrorCode> = new Set([
 
 /**
  * Faster implementations of some commands, used outside transactions in place of the general one, `runAlone`. For a
- * write, `runAlone` needs an owner, all keys in one partition, and an operation that nodes of earlier releases do not
- * know. The shortcuts avoid these needs where they can.
+ * write, `runAlone` needs an owner, and all keys in one partition. The shortcuts avoid these needs where they can.
  */
 export const shortcuts: ReadonlyMap<string, Run> = new Map<string, Run>([
   ['mset', mset],
@@ -55,14 +53,9 @@ export const shortcuts: ReadonlyMap<string, Run> = new Map<string, Run>([
   ['unlink', del],
   ...swaps.map(([name, , parse]): [string, Run] => [
     name,
-    ({ table, args, shared }) => set(table, name, parse(args, shared.clock.nowMs())),
+    (call) => set(call, name, parse(call.args, call.shared.clock.nowMs())),
   ]),
   ...counters.map(([name, , amountOf]): [string, Run] => [name, (call) => add(call, amountOf(call.args))]),
-  ...[...expiryForms.keys()].map((name): [string, Run] => [
-    name,
-    ({ table, args, shared }) => expire(table, expiryChangeOf(name, args, shared.clock.nowMs())),
-  ]),
-  ['persist', ({ table, args }) => expire(table, persistenceOf(args[0]!))],
 ]);
 
 /**
@@ -92,24 +85,17 @@ export const plainWrites: ReadonlyMap<string, PlainWriteOf> = new Map(
   ]),
 );
 
-async function set(table: TableApi, name: string, asked: Swap): Promise<Reply> {
+async function set(call: Call, name: string, asked: Swap): Promise<Reply> {
   const { key, value, expiresAtMs, onlyIf, returnsOld } = asked;
-  if (expiresAtMs !== 'kept' && expiresAtMs !== 0 && !returnsOld) {
-    const isWritten = await unlessRefused(table.writes.one({ key, value, expiresAtMs, onlyIf }, 'applied'));
-    return swapReply(name, asked, { isWritten, old: undefined });
-  }
-  const { result } = await table.writes.execute(swapOperation, asked);
-  return result.isHash ? wrongType : swapReply(name, asked, result);
+  if (expiresAtMs === 'kept' || expiresAtMs === 0 || returnsOld) return runAlone(call, dataCommands.get(name)!);
+  const isWritten = await unlessRefused(call.table.writes.one({ key, value, expiresAtMs, onlyIf }, 'applied'));
+  return swapReply(name, asked, { isWritten, old: undefined });
 }
 
 function add({ table, args }: Call, amount: bigint): Promise<Reply> {
   return table.writes
-    .execute(addOperation, { key: args[0]!, amount, knowsHashes: true })
+    .execute(addOperation, { key: args[0]!, amount })
     .then(({ result }) => (typeof result === 'bigint' ? result : additionErrors[result]));
-}
-
-async function expire(table: TableApi, change: ExpiryChange): Promise<Reply> {
-  return Number((await table.writes.execute(expiryOperation, change)).result);
 }
 
 async function mset({ table, args, shared }: Call): Promise<Reply> {

@@ -10,7 +10,7 @@ type Args = readonly Buffer[];
 /** Describes the time argument of a command: its unit, and whether it counts from now or from 1970. */
 export type TimeForm = readonly [unitMs: bigint, from: 'now' | 'epoch'];
 
-export interface ExpiryChange {
+interface ExpiryChange {
   readonly key: Buffer;
   /** The new expiry time. Undefined means that the value never expires, and 0 deletes the key. */
   readonly expiresAtMs: number | undefined;
@@ -29,7 +29,7 @@ const timeMsMax = 999_999_999_999_999;
  * The condition under which each option of EXPIRE changes the expiry. `from` is the current expiry, and `to` is the new
  * one.
  */
-export const expiryConditions: ReadonlyMap<string, (from: number, to: number) => boolean> = new Map([
+const expiryConditions: ReadonlyMap<string, (from: number, to: number) => boolean> = new Map([
   ['nx', (from: number) => from === never],
   ['xx', (from: number) => from !== never],
   ['gt', (from: number, to: number) => to > from],
@@ -37,7 +37,7 @@ export const expiryConditions: ReadonlyMap<string, (from: number, to: number) =>
   ['xx lt', (from: number, to: number) => from !== never && to < from],
 ]);
 
-export const expiryForms: ReadonlyMap<string, TimeForm> = new Map<string, TimeForm>([
+const expiryForms: ReadonlyMap<string, TimeForm> = new Map<string, TimeForm>([
   ['expire', [1_000n, 'now']],
   ['pexpire', [1n, 'now']],
   ['expireat', [1_000n, 'epoch']],
@@ -130,7 +130,7 @@ export function timeOf(time: bigint, [unitMs, from]: TimeForm, nowMs: number, co
   return atMs > nowMs ? atMs : 0;
 }
 
-export function expiryChangeOf(command: string, [key, time, ...given]: Args, nowMs: number): ExpiryChange {
+function expiryChangeOf(command: string, [key, time, ...given]: Args, nowMs: number): ExpiryChange {
   const unknownOption = given.find((option) => !/^(nx|xx|gt|lt)$/.test(nameOf(option)));
   if (unknownOption !== undefined) {
     throw new ErrorReply(`ERR Unsupported option ${unknownOption.toString('utf8', 0, 128)}`);
@@ -149,12 +149,12 @@ export function expiryChangeOf(command: string, [key, time, ...given]: Args, now
   return { key: key!, expiresAtMs, option: options.size > 1 ? both : [...options][0] };
 }
 
-export function persistenceOf(key: Buffer): ExpiryChange {
+function persistenceOf(key: Buffer): ExpiryChange {
   return { key, expiresAtMs: undefined, option: 'xx' };
 }
 
 /** Changes the expiry if the key exists and the condition holds. Returns whether it did. */
-export function setExpiry(keys: Keyspace, { key, expiresAtMs, option }: ExpiryChange): boolean {
+function setExpiry(keys: Keyspace, { key, expiresAtMs, option }: ExpiryChange): boolean {
   const item = keys.get(key);
   if (item === undefined) return false;
   if (option !== undefined && !expiryConditions.get(option)!(item.expiresAtMs ?? never, expiresAtMs ?? never)) {

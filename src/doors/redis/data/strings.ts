@@ -18,7 +18,7 @@ export interface Swap {
   readonly returnsOld: boolean;
 }
 
-export interface Swapped {
+interface Swapped {
   readonly isWritten: boolean;
   readonly old: Buffer | undefined;
 }
@@ -150,7 +150,7 @@ function setexOf(command: string, option: string, [key, time, value]: Args, nowM
   return { ...plainSet, key: key!, value: value!, expiresAtMs: expiryOf(command, option, time!, nowMs) };
 }
 
-export function swap(keys: Keyspace, { key, value, expiresAtMs: given, onlyIf, returnsOld }: Swap): Swapped {
+function swap(keys: Keyspace, { key, value, expiresAtMs: given, onlyIf, returnsOld }: Swap): Swapped {
   const item = keys.get(key);
   const old = returnsOld ? stringOf(item) : undefined;
   const isWritten = onlyIf === undefined || (onlyIf === 'absent') === (item === undefined);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { addOperation, swapOperation } from '../../../../src/doors/redis/operations.ts';
+import { addOperation, runOperationOf } from '../../../../src/doors/redis/operations.ts';
 import { tableFormat } from '../../../../src/formats/formats.ts';
 import { partitioners } from '../../../../src/kafka/partitioner.ts';
 import type { BitacoraError } from '../../../../src/runtime/errors.ts';
@@ -145,12 +145,12 @@ describe('a condition on a row with several spellings', () => {
 
       it('keeps a token from a row outside its prefix, also if its node has not read that row', async () => {
         const token = tokenAt(nodes[1]!);
-        const swap = { key: bytes(agreed), value: bytes('mine'), expiresAtMs: undefined, returnsOld: true };
+        const getset = { commands: [['getset', [bytes(agreed), bytes('mine')]]], watched: [], version: 2 } as const;
         const attempts = async () => [
           await outcomeOf(put(token, agreed, 'mine')),
           await outcomeOf(put(token, agreed, 'mine', 'absent')),
           await outcomeOf(token.writes.one({ key: { text: bytes(agreed) }, value: null }, 'logged')),
-          await outcomeOf(token.writes.execute(swapOperation, { ...swap, onlyIf: undefined })),
+          await outcomeOf(token.writes.execute(runOperationOf(), getset)),
         ];
         await nodes[1]!.log.holdReader();
         await put(owner, other, 'secret');

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import avsc from 'avsc';
 import { expect } from 'chai';
-import { swapOperation } from '../../../../../src/doors/redis/operations.ts';
+import { runOperationOf } from '../../../../../src/doors/redis/operations.ts';
 import { type TableFormatOptions, tableFormat } from '../../../../../src/formats/formats.ts';
 import { recordsFormat } from '../../../../../src/formats/records/record-format.ts';
 import { SchemaRegistry } from '../../../../../src/formats/registry.ts';
@@ -263,6 +263,7 @@ describe('the setting newestSchema', () => {
       const own = { key: Buffer.from('10'), expiresAtMs: undefined, onlyIf: undefined };
       const write = { ...own, value: encoders.connect(1, 1) };
       const calls = [{ name: 'write', args: [write] }];
+      const getset = { commands: [['getset', [write.key, write.value]]], watched: [], version: 2 } as const;
       const ways = [
         () => writes.one(write, 'applied'),
         () => writes.one({ ...own, value: { text: write.value, form: 'json' } }, 'applied'),
@@ -270,13 +271,13 @@ describe('the setting newestSchema', () => {
         () => submitted(writes, [write]),
         () => submitted(writes, runOf([write])),
         () => writes.amend({ ...own, patch: write.value, ttlMs: undefined }, 'applied'),
-        () => writes.execute(swapOperation, { ...write, returnsOld: true }),
+        () => writes.execute(runOperationOf(), getset),
         () => peers.writeAsOwner({ topic: topicName(table.replica.topic!), partition: 0, calls, timeoutMs: 1_000 }),
       ];
       for (const way of ways) expect(await way().then(String, String), String(way)).to.include('new schema');
       await writes.one({ ...own, value: encoders.connect(0, 1) }, 'applied');
       await writerOf('write:test').writes.one(write, 'applied');
-      await writes.execute(swapOperation, { ...write, returnsOld: true });
+      await writes.execute(runOperationOf(), getset);
     });
   }
 
