@@ -155,8 +155,9 @@ describe('a node among others', () => {
     const partitions = [{ table: 'orders', partition: 0, position: 0, end: 0, lag: 0 }];
     const report = { partitions, tables: { orders: {} }, held: { orders: { whole: true } } };
     const all = await peersOf(3);
-    for (const [i, peer] of all.entries())
+    for (const [i, peer] of all.entries()) {
       answering(peer, vitals(peer.id, { ...report, writeProtocol: protocol + i - 1 }));
+    }
     await start(all.map(({ id }) => id));
     await until(() => cluster.members().every(({ state }) => state === 'serving'));
     for (const asked of [cluster.reachable('orders'), cluster.holders('orders'), cluster.ranked('orders', 0, false)]) {
