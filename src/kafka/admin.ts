@@ -40,8 +40,6 @@ import { fetchStretch } from './read/stretch.ts';
 import { topicConfigs } from './topic-configs.ts';
 import { transactionHolders } from './transactions.ts';
 
-export { leftOutText } from './create-topic.ts';
-
 /** Kafka's own default of max.message.bytes. */
 export const defaultMaxMessageBytes = 1_048_588;
 const configNames = [

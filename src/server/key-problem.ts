@@ -2,7 +2,7 @@ import type { BitacoraError } from '../runtime/errors.ts';
 import { keyBytesMax } from '../table/key-limits.ts';
 import { checkWrittenKey } from '../table/write/written-key.ts';
 
-export { ttlMsMax } from '../table/write/write-checks.ts';
+export { isContentType, isExpiry, ttlMsMax } from '../table/write/write-checks.ts';
 
 /** Returns a sentence that says why no table accepts this key, or undefined if the key is acceptable. */
 export function keyProblem(key: string): string | undefined {

@@ -4,7 +4,7 @@ import { FatalError } from '../../runtime/errors.ts';
 import { oneOf } from '../../runtime/options/option-types.ts';
 import type { ValuesOf } from '../../runtime/options/read-options.ts';
 import { UsageError } from '../../runtime/options/read-options.ts';
-import { isContentType } from '../../table/write/write-checks.ts';
+import { isContentType } from '../../server/key-problem.ts';
 import { zoneFlag } from '../moments.ts';
 import { askNode, NodeError, nodeFlags, type SameTopic } from '../node-request.ts';
 import { plainCommand } from '../plain-command.ts';

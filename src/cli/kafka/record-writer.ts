@@ -11,7 +11,7 @@ import { PartitionWriter } from '../../kafka/write/writer.ts';
 import { systemClock } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { createLogger } from '../../runtime/logger.ts';
-import type { PartitionerChoice } from '../../table/homes.ts';
+import type { PartitionerChoice } from '../../server/topic-rules.ts';
 import { asFatal, hasAnswer, inKafkajsWords, isLoginFault, withAdmin } from './kafkajs-admin.ts';
 import type { NewRecord } from './record-json.ts';
 import { type TopicHomes, topicHomes } from './topic-homes.ts';

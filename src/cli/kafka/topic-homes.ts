@@ -3,8 +3,7 @@ import type { KafkaConnection } from '../../kafka/options.ts';
 import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
 import { membersSuffix } from '../../runtime/access.ts';
 import { hasCode } from '../../runtime/errors.ts';
-import { bestPartitioner } from '../../table/homes.ts';
-import { SideRecords } from '../../table/protocol/side-records.ts';
+import { bestPartitioner, SideRecords } from '../../server/topic-rules.ts';
 import type { LoggedRecord } from './record-json.ts';
 import { readTopics } from './topic-reader.ts';
 import { withBrokers } from './with-brokers.ts';
@@ -56,7 +55,7 @@ export async function topicHomes(connection: KafkaConnection, topic: string, par
   return { partitioner, partitions, isFirm: isFollowed && sample.length >= firmKeysMin };
 }
 
-/** Reads the owners' agreement from the side topic. Returns undefined if there is none, or this login may not see it. */
+/** Reads the owners' agreement from the side topic. Returns undefined if this login can see none. */
 function agreementOf(connection: KafkaConnection, topic: string): Promise<TopicHomes | undefined> {
   const side = topic + membersSuffix;
   return withBrokers(connection, `read topic "${side}"`, async (brokers) => {

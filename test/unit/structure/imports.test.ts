@@ -90,6 +90,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
   kafka: [
     'fresh-answer.ts',
     'admin.ts',
+    'create-topic.ts',
     'client.ts',
     'log.ts',
     'options.ts',
@@ -153,6 +154,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'protocol/records.ts',
     'protocol/side-records.ts',
     'protocol/old-records.ts',
+    'replica/resume.ts',
     'replica/snapshot-guard.ts',
   ],
   cluster: [
@@ -181,6 +183,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'memory-plan.ts',
     'sizing/',
     'topic-load.ts',
+    'topic-rules.ts',
     'key-problem.ts',
     'time-range.ts',
     'explore/explorer.ts',

@@ -1,4 +1,4 @@
-import { isContentType, isExpiry } from '../../../table/write/write-checks.ts';
+import { isContentType, isExpiry } from '../../../server/key-problem.ts';
 import { RowError, type RowFacts, shown } from './row.ts';
 
 // A dump has the expiry and the content type of a row in a small JSON object beside the value. Rows that have neither
