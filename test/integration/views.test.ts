@@ -28,7 +28,10 @@ describe('the views of a node', function () {
     const path = join(folder, 'bitacora.json');
     const configure = (own: object, fields: string[], views?: object): void => {
       const relations = { boss: { table: 'staff', key: 'boss', fields } };
-      writeFileSync(`${path}.new`, JSON.stringify({ clusterName: topic, tables: { staff: { ...own, relations } }, views }));
+      writeFileSync(
+        `${path}.new`,
+        JSON.stringify({ clusterName: topic, tables: { staff: { ...own, relations } }, views }),
+      );
       renameSync(`${path}.new`, path);
     };
     const statusOf = async (more = '') => (await node!.fetch(`/rpc/query?table=people${more}`)).status;
