@@ -34,6 +34,8 @@ export interface CommandInput<O> {
    * default value is not listed.
    */
   readonly sources?: ReadonlyMap<string, string>;
+  /** The refusals of options that the command's own `read` has gathered. The command must fail with them. */
+  readonly refusals?: readonly string[];
 }
 
 export interface Command<O = Options, Input = CommandInput<O>> {
@@ -79,7 +81,7 @@ const fileVariables = new Set([...fileOptions.values()].map(({ env }) => env));
 export function command<const O extends Options>(definition: Command<O>): Command {
   const takesFile = Object.values(definition.flags).some((flag) => takesValue(flag) && fileVariables.has(flag.env));
   const flags = takesFile ? { configFile: toolConfigFile, ...definition.flags } : definition.flags;
-  return { ...definition, flags, read: readWithFile } as unknown as Command;
+  return { read: readWithFile, ...definition, flags } as unknown as Command;
 }
 
 /** Defines a command that connects to Kafka, and adds the options of the connection to its flags. */

@@ -92,12 +92,12 @@ async function run(command: Command, argv: readonly string[], context: CliContex
     ...readOptions(used, words, environment),
     file: undefined,
   };
-  const { values: flags, positionals, warnings, variables, file, sources } = read;
+  const { values: flags, positionals, warnings, variables, file, sources, refusals = [] } = read;
   for (const warning of warnings) context.note(`bitacora: warning: ${warning}`);
   const { takes = '' } = command;
   const name = command.path.join(' ');
   if (/^[^[]/.test(takes) && positionals.length === 0) throw new UsageError(`"${name}" needs ${takes}`);
   const surplus = takes.includes('...') ? undefined : positionals[takes.split(' ').filter(Boolean).length];
   if (surplus !== undefined) throw new UsageError(`"${name}" does not take ${JSON.stringify(surplus)}`);
-  await command.run({ flags, positionals, file, sources }, { ...context, environment: variables });
+  await command.run({ flags, positionals, file, sources, refusals }, { ...context, environment: variables });
 }

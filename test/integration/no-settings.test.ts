@@ -11,10 +11,8 @@ import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics
 import { runCli } from '../support/nodes/cli-process.ts';
 import { InProcessNode } from '../support/nodes/in-process-node.ts';
 
-const defaults = '0.5';
-
 // test/unit/server/memory-plan.test.ts has the limits on memory.
-describe('a new installation with the setting "defaults"', function () {
+describe('a new installation with no setting for safety', function () {
   this.timeout(60_000);
   const tables = {
     fresh: { topic: freshTopicName('fresh'), kafkaPartitions: 2 },
@@ -53,7 +51,7 @@ describe('a new installation with the setting "defaults"', function () {
     folder = mkdtempSync(join(tmpdir(), 'defaults-'));
     redisPort = await freePort();
     const path = join(folder, 'bitacora.json');
-    writeFileSync(path, JSON.stringify({ defaults, redisPort, logBytesMax: '3MiB', tables }));
+    writeFileSync(path, JSON.stringify({ redisPort, logBytesMax: '3MiB', tables }));
     node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, CONFIG_FILE: path });
     await node.until(async () => (await node.fetch('/health/ready?strict=false')).ok);
   });
@@ -100,7 +98,7 @@ describe('a new installation with the setting "defaults"', function () {
 
   it('keeps a day of the past in a topic that it creates, and asks nothing of other topics', async () => {
     const loaded = { topic: freshTopicName('loaded') };
-    await runCli(kafka, ['load', '-', '--key=id', '--topic', loaded.topic, '--defaults', defaults], '{"id":"a"}\n');
+    await runCli(kafka, ['load', '-', '--key=id', '--topic', loaded.topic], '{"id":"a"}\n');
     const kept = await Promise.all([tables.fresh, loaded, tables.forgetful, tables.dirty].map(keepsDay));
     expect(kept).to.deep.equal([true, true, false, false]);
     expect(node.output + (await (await node.fetch('/tables')).text())).not.to.match(/past_not_kept|keep its past/);

@@ -73,7 +73,7 @@ describe('the topic under an undo', function () {
     const hasty = await ownKafka(this, { settings: { 'log.cleaner.max.compaction.lag.ms': '3600000' } });
     expect(await load('2h', hasty)).to.include('lower "keepPast"');
     expect(await cli(`topics describe ${topic}`, '', hasty)).to.include('there is no topic');
-    await cli(`load - --key id --topic ${topic} --defaults 0.5`, '{"id":"a"}\n', hasty);
+    await cli(`load - --key id --topic ${topic}`, '{"id":"a"}\n', hasty);
     expect(await cli(`topics describe ${topic}`, '', hasty)).to.match(/cleanup.policy\W+compact/);
     await hasty.stop();
   });

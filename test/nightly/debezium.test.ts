@@ -139,7 +139,7 @@ describe(`PostgreSQL, Debezium and Kafka Connect, on ${kafkaName}`, function () 
 
       await postgres.sql("ALTER TABLE orders ADD COLUMN color text DEFAULT 'red'");
       await rowAfter('UPDATE orders SET total = 4 WHERE id = 1', 1, { total: '4.00', color: 'red' });
-      // The page's `defaults: "0.5"` turns on `newestSchema`, which fills in the new column of older rows.
+      // `newestSchema` fills in the new column of older rows.
       const unchanged = await row(42);
       expect(unchanged).to.have.keys('id', 'customer_id', 'status', 'total', 'delivery', 'color');
       expect(unchanged).to.include({ color: 'red' });

@@ -13,9 +13,9 @@ import { warningsOf } from '../../runtime/logins/entry.ts';
 import { mayHaveSecret } from '../../runtime/options/as-typed.ts';
 import { fileNameOf } from '../../runtime/options/file-options.ts';
 import { type Option, oneOf } from '../../runtime/options/option-types.ts';
-import { UsageError } from '../../runtime/options/read-options.ts';
+import { UsageError, withRefusals } from '../../runtime/options/read-options.ts';
 import { type Config, nodeConfig } from '../../server/config/config.ts';
-import type { ConfigFile } from '../../server/config/config-file.ts';
+import { type ConfigFile, readWithFile } from '../../server/config/config-file.ts';
 import { options } from '../../server/config/options.ts';
 import { ownSettings } from '../../server/config/table-list.ts';
 import { tableOptions } from '../../server/config/table-options.ts';
@@ -24,6 +24,7 @@ import { configFileArgument } from '../dispatch.ts';
 import { textTable } from '../print/output.ts';
 import { checkStep } from './config-step.ts';
 import { withCredentials } from './start-command.ts';
+import { upgradeSteps, upgradeStepsText } from './upgrade-steps.ts';
 
 interface Row {
   readonly name: string;
@@ -52,15 +53,30 @@ export const configCommand = command({
   notes: [
     'Takes the same flags, variables and file as "bitacora start", and makes the same checks, but opens no port. It connects to Kafka and the nodes only with --step. Secrets are hidden.',
     'ACCESS_FILE, the certificates of the API and the keys of issuers may exist only on the node’s machine. If one of them cannot be read here, that is a warning, unless you add --strict.',
+    'It also lists the steps of an upgrade that concern these settings.',
     'Exit code 0 means that the options are valid, 1 that they are not, or that the step is not safe.',
   ],
   examples: ['bitacora config check bitacora.yaml'],
-  async run({ flags, positionals: [path], file, sources = new Map<string, string>() }, { environment, output }) {
+  read: (flags, argv, environment) => withRefusals(() => readWithFile(flags, argv, environment)),
+  async run(input, { environment, output }) {
+    const { flags, positionals, file, sources = new Map<string, string>(), refusals = [] } = input;
+    const [path] = positionals;
     if (path !== undefined && options.configFile.type.parse(path) !== file?.path) {
       throw new UsageError('name the file once: as an argument or with --config-file');
     }
-    const config = nodeConfig(flags, file);
-    const { unchecked, warnings } = await rehearse(config, environment);
+    let steps: string[] = [];
+    const refusal = (...reasons: string[]) =>
+      new FatalError([...refusals, ...reasons, ...upgradeStepsText(steps)].join('\n'));
+    const check = async () => {
+      // The steps are found without the views, so that a refused view does not hide them.
+      steps = upgradeSteps(nodeConfig(flags, file && { ...file, views: [] }), file, new Set(sources.keys()));
+      const config = nodeConfig(flags, file);
+      return { config, ...(await rehearse(config, environment)) };
+    };
+    const { config, unchecked, warnings } = await check().catch((error: unknown) => {
+      throw error instanceof FatalError ? refusal(error.message) : error;
+    });
+    if (refusals.length > 0) throw refusal();
     const gaps = unchecked.map((option) => `${option} was not checked, because it is no readable file here.`);
     if (flags.strict && gaps.length > 0) throw new FatalError(gaps.join(' '));
     const isShown = ({ value, source }: Row): boolean => value !== '' && (flags.all || source !== byDefault);
@@ -116,6 +132,7 @@ export const configCommand = command({
         const audiences = [audience].flat().map(shown).join(', ');
         return { name, url: shown(url), audience: audiences, audienceClaim, keys: shown(keysFile) };
       }),
+      upgradeSteps: steps,
       unused: unusedIn(file),
       warnings: [
         ...views.flatMap(({ table, view }) => indexWarning(table, view) ?? []),
@@ -150,6 +167,7 @@ export const configCommand = command({
       ...(viewRows.length > 0 ? [textTable(['VIEW', 'TABLE', 'CLAIMS TEST', 'FIELDS', 'RELATIONS'], viewRows)] : []),
       ...(ruleRows.length > 0 ? [textTable(['VIEW', 'SETTING', 'VALUE'], ruleRows)] : []),
       ...(issuerRows.length > 0 ? [textTable(['ISSUER', 'URL', 'AUDIENCE', 'KEYS'], issuerRows)] : []),
+      ...upgradeStepsText(steps),
       ...report.unused.map(({ source, reason }) => `${source} is not used: ${reason}.`),
       ...report.warnings,
       ...(step?.lines ?? []),

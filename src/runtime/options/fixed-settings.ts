@@ -1,7 +1,7 @@
 import { boolean, type Option, type OptionType, oneOf } from './option-types.ts';
 
 /** Says where users find the step for each change that an upgrade brings. */
-export const upgradeStepsPlace = 'See "Upgrade from 0.6.0" in CHANGELOG.md';
+export const upgradeStepsPlace = 'See the upgrade steps in CHANGELOG.md';
 
 /**
  * These settings have one possible value. Files and programs may state it, and no code reads it. `step` is for users
@@ -39,6 +39,7 @@ export function fixedType(name: FixedName): OptionType<true> {
   return {
     ...oneOf(String(value)),
     parse: (text) => spellings.parse(text) === value || undefined,
+    isFixed: true,
     explain: () => refusalOf(name),
   };
 }

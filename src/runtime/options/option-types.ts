@@ -16,6 +16,8 @@ export interface OptionType<T> {
    */
   explain?(text: string): string | undefined;
   readonly isPath?: true;
+  /** The type has one valid value, which no code reads. See fixed-settings.ts. */
+  readonly isFixed?: true;
   /** The words from which a value is chosen. */
   readonly choices?: readonly string[] | undefined;
 }

@@ -57,6 +57,8 @@ export interface ReadOptions<O> {
    * default.
    */
   readonly given: ReadonlySet<string>;
+  /** The refusals that `withRefusals` has gathered. */
+  readonly refusals?: readonly string[];
 }
 
 /** A setting of a configuration file that stands in for a variable. */
@@ -337,7 +339,23 @@ export function parseValue(
       ? '(hidden)'
       : JSON.stringify(text.length > 80 ? `${text.slice(0, 80)}…` : text);
   const Fault = source.startsWith('--') ? UsageError : FatalError;
-  throw new Fault(`${source} is ${shown}: ${type.explain?.(tidy) ?? `expected ${type.label}`}${foreignHint(source)}`);
+  const message = `${source} is ${shown}: ${type.explain?.(tidy) ?? `expected ${type.label}`}${foreignHint(source)}`;
+  if (!type.isFixed || gatheredRefusals === undefined) throw new Fault(message);
+  gatheredRefusals.push(message);
+  return undefined;
+}
+
+let gatheredRefusals: string[] | undefined;
+
+/** Runs `read`, and returns the refusals of fixed settings with its result, instead of throwing the first one. */
+export function withRefusals<T extends object>(read: () => T): T & { readonly refusals: readonly string[] } {
+  const refusals: string[] = [];
+  gatheredRefusals = refusals;
+  try {
+    return { ...read(), refusals };
+  } finally {
+    gatheredRefusals = undefined;
+  }
 }
 
 function warningsAbout(source: string, text: string, isPath: boolean): string[] {

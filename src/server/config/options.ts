@@ -3,7 +3,6 @@ import { keepPastType } from '../../kafka/follow/kept-past.ts';
 import { kafkaOptions } from '../../kafka/settings/kafka-options.ts';
 import { defaultTopic } from '../../node/table-settings.ts';
 import { logLevels } from '../../runtime/log-levels.ts';
-import { defaultsType } from '../../runtime/options/defaults.ts';
 import { fixedOption, fixedType } from '../../runtime/options/fixed-settings.ts';
 import {
   boolean,
@@ -43,13 +42,7 @@ export const options = {
     type: filePath,
     help: 'YAML or JSON file with options, and with settings for each table. Flags and variables win over it. A node follows changes of its tables without a restart. See docs/CONFIGURATION.md.',
   },
-  defaults: {
-    env: 'BITACORA_DEFAULTS',
-    type: defaultsType,
-    default: '0.5',
-    help: 'Always 0.5.',
-    isUnlisted: true,
-  },
+  defaults: fixedOption('defaults', 'BITACORA_DEFAULTS'),
   ...kafkaOptions,
   ...embeddedBrokerOptions,
   kafkaTopic: {

@@ -133,17 +133,18 @@ function textsIn(list: YamlValue): string[] {
 }
 
 /**
- * Validates the views, and returns the tables with their views attached. Throws a `FatalError` for a view that the node
- * cannot serve.
+ * Validates the views, and returns the tables with their views attached. Throws a `FatalError` with a line for each
+ * view that the node cannot serve.
  */
 export function withViews(tables: TableList, views: readonly FileView[]): TableList {
   const checkEach = (problemIn: (view: FileView, index: number) => string | undefined): void => {
-    for (const [index, view] of views.entries()) {
+    const refusals = views.flatMap((view, index) => {
       const problem = orError(() => problemIn(view, index));
-      if (problem === undefined) continue;
+      if (problem === undefined) return [];
       const reason = problem instanceof BitacoraError ? problem.detail : problem;
-      throw new FatalError(`${view.place}: view "${view.settings.name}" cannot be served. ${reason}`);
-    }
+      return `${view.place}: view "${view.settings.name}" cannot be served. ${reason}`;
+    });
+    if (refusals.length > 0) throw new FatalError(refusals.join('\n'));
   };
   const byName = new Map(tables.map((table) => [table.name, table]));
   const byTopic = new Map(tables.map((table) => [table.topic, table]));

@@ -119,8 +119,8 @@ describe(`bitacora size, on ${kafkaName}`, () => {
     expect(String(stdout)).to.include(' INDEXES=trace,id+trace, with');
   });
 
-  it('says what "defaults" reserves for SQL, and how to free it', async () => {
-    const { stdout } = await runCli(kafka, ['size', small, '--memory', '2GiB', '--defaults', '0.5'], '', {
+  it('says what a node reserves for SQL, and how to free it', async () => {
+    const { stdout } = await runCli(kafka, ['size', small, '--memory', '2GiB'], '', {
       BITACORA_LOG_THREADS: '1',
     });
     expect(String(stdout)).to.include('MEMORY_MAX=613MiB').and.include('BITACORA_SQL_PROCESSES_MAX=0 frees');

@@ -96,8 +96,8 @@ export interface RightsCase {
   readonly keepWhere?: boolean;
   /** Whether the token with the prefixes is a JWT, whose claims give them. The keys must be `plain`. */
   readonly claims?: boolean;
-  /** Whether the nodes have the setting `defaults`. */
-  readonly defaults?: boolean;
+  /** Whether the nodes go without BITACORA_REDIS_PREFIXES, as they do by default. */
+  readonly noPrefixes?: boolean;
 }
 
 export const rightsCases: readonly RightsCase[] = [
@@ -109,7 +109,7 @@ export const rightsCases: readonly RightsCase[] = [
   { keys: 'json', shard: true, crowd: 0, keep: true },
   { keys: 'msgpack', values: 'gzip', shard: false, crowd: 0 },
   { keys: 'msgpack', values: 'cbor', shard: true, crowd: 0, keep: true },
-  { keys: 'plain', shard: false, crowd: 0, claims: true, defaults: true },
+  { keys: 'plain', shard: false, crowd: 0, claims: true, noPrefixes: true },
   { keys: 'plain', shard: true, crowd: 0, claims: true },
   { keys: 'glue', values: 'gzip', shard: false, crowd: 0 },
   { keys: 'plain', shard: false, crowd: 0, keep: true, keepWhere: true },

@@ -108,7 +108,7 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
       await run.keepingForeignRows(undos(rightsCase));
       run.faults.push(...(await undoFieldsOfTwins(twins, keys, rightsCase)));
     }
-    for (const token of rightsCase.defaults ? [] : (['part', 'links'] as const)) {
+    for (const token of rightsCase.noPrefixes ? [] : (['part', 'links'] as const)) {
       await run.send(token, prefixedRequests());
     }
     if (keep) await run.searchSnapshots();

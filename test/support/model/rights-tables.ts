@@ -193,7 +193,7 @@ export class Twin {
     stage: Stage,
     name: string,
     keys: KeySpace,
-    { values, shard, crowd, keep, maxAge, keepWhere, claims, defaults }: RightsCase,
+    { values, shard, crowd, keep, maxAge, keepWhere, claims, noPrefixes }: RightsCase,
   ): Promise<Twin> {
     stage.register(`${name}-key`, keys.subject);
     const prefixes = claims ? claimedPrefixes : keys.prefixes.map(encodeBytes);
@@ -204,9 +204,8 @@ export class Twin {
     const strict = await Topic.create(stage, `${name}-strict`, shard ? 2 : 1);
     const environment = {
       BROKER_LIST: stage.broker.brokerList,
-      ...(defaults && { BITACORA_DEFAULTS: '0.5' }),
       ...(!keep && { SNAPSHOT_INTERVAL_MS: '0' }),
-      BITACORA_REDIS_PREFIXES: String(!defaults),
+      BITACORA_REDIS_PREFIXES: String(!noPrefixes),
       ...(keys.subject && { SCHEMA_REGISTRY_URL: stage.registry.url }),
       ...(keys.isOfGlue && glueVariables(stage.registry.url)),
     };

@@ -55,10 +55,8 @@ const moreFormats = [
 export type Scenario = Omit<Combination<typeof dimensions>, 'keys' | 'values'> & {
   /** Whether the field `color` has a type of times, which only some colors fit. */
   readonly types: boolean;
-  /** Whether the nodes have the setting `newestSchema`. */
+  /** Whether the nodes keep `newestSchema` on, as it is by default. */
   readonly newestSchema: boolean;
-  /** Whether the nodes have the setting `defaults`, which then stands in for `newestSchema`. */
-  readonly defaults: boolean;
   /** Whether the run reads only through views. */
   readonly viewsOnly?: boolean;
   readonly keys: (typeof dimensions.keys)[number] | (typeof moreFormats)[number]['keys'];
@@ -69,7 +67,6 @@ export type Scenario = Omit<Combination<typeof dimensions>, 'keys' | 'values'> &
 const pairs = pairwise(dimensions, refusedPairs).map((each, i) => ({
   ...each,
   types: i % 2 === 0,
-  defaults: i % 5 === 2,
   // Nodes refuse Connect's schemas with SHARD. Those that keep rows would read the topic again in the midst of a step.
   newestSchema: i % 3 !== 2 && (each.values === 'registry' || (each.values === 'connect' && !each.shard && !each.keep)),
 }));

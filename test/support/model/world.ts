@@ -108,8 +108,7 @@ export class World {
       ...(scenario.types && {
         BITACORA_TYPES: scenario.file ? 'rows:color=timestamptz,rows:n=integer' : 'color=time,n=integer',
       }),
-      ...(scenario.defaults && { BITACORA_DEFAULTS: '0.5' }),
-      ...(scenario.newestSchema !== scenario.defaults && { BITACORA_NEWEST_SCHEMA: String(scenario.newestSchema) }),
+      ...(!scenario.newestSchema && { BITACORA_NEWEST_SCHEMA: 'false' }),
       ...((this.keys.subject ?? this.values.subject) && { SCHEMA_REGISTRY_URL: stage.registry.url }),
       ...(scenario.values === 'glue' && glueVariables(stage.registry.url)),
     };

@@ -2,25 +2,24 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { commands } from '../../../../src/cli/commands.ts';
+import { commandHelp } from '../../../../src/cli/help.ts';
 import { type Config, nodeConfig } from '../../../../src/server/config/config.ts';
 import { readWithFile } from '../../../../src/server/config/config-file.ts';
 import { options } from '../../../../src/server/config/options.ts';
 import { suggestedYaml } from '../../../../src/server/guess/suggest.ts';
 import { runCli } from '../../../support/nodes/cli-process.ts';
 
-describe('the setting "defaults" in a configuration', () => {
-  const on = { BITACORA_DEFAULTS: '0.5' };
-  const yaml = `
-redisAtomicMset: false
-tables:
-  plain: { types: { a: text } }
-  typed: { valueFormat: connect }
-  own: { valueFormat: connect, newestSchema: false, strictColumns: false, keepPast: 0 }
-views:
-  reading: { table: plain, fields: [a] }
-  writing: { table: plain, fields: [a], update: { fields: [a] } }
-  small: { table: plain, fields: [a], update: { fields: [a] }, bytesMax: 1KiB, strictTypes: false }
-`;
+describe('the one set of defaults', () => {
+  const lax = {
+    BITACORA_DEFAULTS: ['0.5', '0.4'],
+    BITACORA_STRICT_COLUMNS: ['true', 'false'],
+    BITACORA_STRICT_CLUSTER_NAME: ['yes', 'no'],
+    BITACORA_STRICT_READINESS: ['1', '0'],
+    BITACORA_STRICT_ATOMIC_READS: ['true', 'false'],
+    BITACORA_FIT_MEMORY: ['true', 'false'],
+    BITACORA_PLACEMENT: ['stable', 'modulo'],
+  };
   let folder: string;
   before(() => {
     folder = mkdtempSync(join(tmpdir(), 'defaults-'));
@@ -38,81 +37,90 @@ views:
     return nodeConfig(values, file);
   }
 
-  it('yields to each setting of the node, a table or a view, even as a variable to the file', () => {
-    const { tables, ...node } = configOf({ ...on, CONFIG_FILE: fileWith(yaml) });
-    expect(node).to.include({ redisAtomicMset: false, sqlRecords: 'complete' });
-    expect(tables.map((table) => table.newestSchema)).to.deep.equal([false, true, false]);
-    expect(tables.map((table) => table.strictColumns)).to.deep.equal([true, true, false]);
-    expect(tables[0].views!.map((view) => view.bytesMax)).to.deep.equal([undefined, 16 * 2 ** 20, 1024]);
+  async function check(text: string): Promise<{ code: number | null; text: string }> {
+    const { code, stdout, stderr } = await runCli({ brokerList: '' }, ['config', 'check', fileWith(text)]);
+    return { code, text: `${stdout}${stderr}` };
+  }
+
+  it('takes the one value of a fixed setting, and refuses another with the upgrade step', () => {
+    const help = commands.map(commandHelp).join();
+    for (const [name, [strict, other]] of Object.entries(lax)) {
+      expect(configOf({ [name]: strict }).tables).to.deep.equal(configOf({}).tables);
+      expect(() => configOf({ [name]: other })).to.throw(new RegExp(`^${name} is .*Remove the setting; .*CHANGELOG`));
+      expect(help).not.to.include(name);
+    }
   });
 
-  it("refuses a view through which a user could change a column's type, and says so beforehand", async () => {
-    const fileOf = (table: string, rule = 'fields: [a]', more = '') =>
-      fileWith(`tables:\n  t: { ${table} }\nviews:\n  v: { table: t, fields: [a], insert: { ${rule} }${more} }\n`);
-    for (const table of ['', 'types: { a: number }', 'types: { a: time }, strictColumns: false']) {
-      expect(() => configOf({ ...on, CONFIG_FILE: fileOf(table) }), table).to.throw(/"a" in SQL.*strictTypes/);
-    }
-    for (const table of ['types: { a: integer }', 'types: { a: time }', 'valueFormat: connect']) {
-      configOf({ ...on, CONFIG_FILE: fileOf(table) });
-    }
-    for (const rule of ['fields: [a.b]', 'fields: [a], nested: [a]']) {
-      configOf({ ...on, CONFIG_FILE: fileOf('', rule) });
-    }
-    configOf({ ...on, CONFIG_FILE: fileOf('', undefined, ', strictTypes: false') });
-    const { code, stdout } = await runCli({ brokerList: '' }, ['config', 'check', fileOf('')]);
-    expect(`${stdout}`).to.include('view v, which then needs a fixed type for a');
-    expect(code).to.equal(0);
-  });
-
-  it('refuses a view through which a value could pose as a key, and warns of it otherwise', async () => {
-    const fileOf = (field: string, guard = {}) => {
-      const writing = { table: 't', fields: [field], insert: { fields: [field], nested: [field] } };
-      const reading = { table: 't', fields: ['a'], where: { '$record.key.id': { $eq: 1, ...guard } } };
-      return fileWith(JSON.stringify({ tables: { t: {} }, views: { writing, reading } }));
-    };
-    const problem = /view "writing".*view "reading".*\$isKey/s;
-    for (const field of ['$record', '$record.key', '$record.key.id']) {
-      expect(() => configOf({ ...on, CONFIG_FILE: fileOf(field) }), field)
-        .to.throw(problem)
-        .with.property('message')
-        .includes('"defaults"');
-      for (const $isKey of [true, false]) configOf({ ...on, CONFIG_FILE: fileOf(field, { $isKey }) });
-    }
-    configOf({ ...on, CONFIG_FILE: fileOf('$record.time') });
-    const { code, stdout } = await runCli({ brokerList: '' }, ['config', 'check', fileOf('$record')]);
-    expect(`${stdout}`)
-      .to.match(problem)
-      .and.match(/\$isKey +required +views of table t/);
-    expect(code).to.equal(0);
-  });
-
-  it('skips what a table cannot take, and still refuses it as a setting', () => {
+  it('gives newestSchema only to tables that can have it, and still refuses it as a setting of the others', () => {
+    expect(configOf({ VALUE_FORMAT: 'connect' }).tables[0].newestSchema).to.equal(true);
     for (const unfit of [{ ROWS: 'records' }, { VALUE_FORMAT: 'connect', SHARD: '0/2' }]) {
-      expect(configOf({ ...on, ...unfit }).tables[0].newestSchema).to.equal(false);
-      expect(() => configOf({ ...on, ...unfit, BITACORA_NEWEST_SCHEMA: 'true' })).to.throw(/newest_?schema/i);
+      expect(configOf(unfit).tables[0].newestSchema).to.equal(false);
+      expect(() => configOf({ ...unfit, BITACORA_NEWEST_SCHEMA: 'true' })).to.throw(/newest_?schema/i);
     }
   });
 
-  it('is in a suggested file, which keeps a decision against the newest schema', () => {
+  it('keeps a decision against the newest schema in a suggested file', () => {
     const text = suggestedYaml(configOf({}), [{ name: 'a', topic: 'a', valueFormat: 'connect' }]);
-    const { defaults, tables } = configOf({ CONFIG_FILE: fileWith(text) });
-    expect([defaults?.name, tables[0].newestSchema]).to.deep.equal(['0.5', false]);
+    expect(configOf({ CONFIG_FILE: fileWith(text) }).tables[0].newestSchema).to.equal(false);
   });
 
-  it('has its changes listed by "config check", whether it is set or not', async () => {
-    for (const [line, title] of [
-      ['', 'would change:'],
-      ['defaults: 0.5', 'gives these values:'],
-    ] as const) {
-      const { stdout, stderr } = await runCli({ brokerList: '' }, ['config', 'check', fileWith(line + yaml)]);
-      const list = `${stdout}`.replace(/ +/g, ' ').split(title)[1];
-      expect(list?.split('\n'), stderr).to.include.members([
-        'sqlRecords complete the node',
-        'newestSchema true table typed',
-        'keepPast 86400000 topic plain, if the node creates it',
-        'bytesMax 16777216 view writing',
-      ]);
-      expect(list).not.to.match(/redisAtomicMset|table plain| own|view small|view reading/);
-    }
+  describe('in "config check"', () => {
+    const yaml = `
+redisPort: 6379
+sqlProcessesMax: 1
+tables:
+  plain: { types: { a: text } }
+  typed: { valueFormat: connect }
+  own: { valueFormat: connect, newestSchema: false, strictColumns: true, keepPast: 0 }
+  events: { rows: records }
+views:
+  reading: { table: plain, fields: [a] }
+  writing: { table: plain, fields: [a], update: { fields: [a] } }
+  small: { table: plain, fields: [a], update: { fields: [a] }, bytesMax: 1KiB }
+`;
+    const changedDefaults = [
+      /^- Tables get less memory: [\d,]+ MiB/m,
+      /^- "typed": older rows get the defaults/m,
+      /^- "plain", "typed": a topic that the node creates/m,
+      /^- "plain", "typed", "events": in SQL/m,
+      /^- "events": SQL fails/m,
+      /^- "writing": users cannot enlarge/m,
+      /^- MSET/m,
+    ];
+
+    it('names the steps that concern the settings, and no others', async () => {
+      const { code, text } = await check(yaml);
+      expect(code, text).to.equal(0);
+      for (const step of changedDefaults) expect(text).to.match(step);
+      expect(text).not.to.match(/With SHARD|DescribeConfigs|repeated insert/);
+      expect((await check('shard: 0/3')).text)
+        .to.include('beside the old ones')
+        .and.not.include('Redis');
+    });
+
+    it('leaves out the steps that "defaults" has taken already', async () => {
+      const { code, text } = await check(`defaults: "0.5"${yaml}`);
+      expect(code, text).to.equal(0);
+      for (const step of changedDefaults) expect(text).not.to.match(step);
+      expect(text).to.include('Let it use database 0');
+    });
+
+    it('names all lax values, refused views and steps in one run', async () => {
+      const { code, text } = await check(`
+fitMemory: false
+placement: modulo
+redisPort: 6379
+tables:
+  t: { strictColumns: false }
+views:
+  a: { table: t, fields: [n], update: { fields: [n] }, strictTypes: false }
+  b: { table: t, fields: [n], where: { hidden: { $ne: true } } }
+`);
+      expect(code).to.equal(1);
+      for (const part of ['2: fitMemory', '3: placement', '6: strictColumns', '8: strictTypes']) {
+        expect(text).to.include(`line ${part} is`);
+      }
+      expect(text).to.include('view "a" cannot').and.include('view "b" cannot').and.include('- MSET');
+    });
   });
 });
