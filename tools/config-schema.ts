@@ -42,7 +42,11 @@ export function tablesSchema(tableTypes: readonly string[], textTypes: readonly 
     description: 'The tables by their names. A node follows changes without a restart.',
     type: 'object',
     propertyNames: { pattern: topicPattern },
-    additionalProperties: { type: tableTypes, additionalProperties: false, properties: Object.fromEntries(properties) },
+    additionalProperties: {
+      type: tableTypes,
+      additionalProperties: false,
+      properties: { ...Object.fromEntries(properties), strictColumns: { const: true } },
+    },
   };
 }
 

@@ -46,7 +46,6 @@ export interface TableSettings {
   readonly types: TypeList;
   /** The fields of `types` that were not declared for this table in particular. */
   readonly optionalFields?: readonly string[];
-  readonly strictColumns: boolean;
   readonly newestSchema: boolean;
   readonly indexes: IndexList;
   readonly columns: readonly string[];

@@ -5,7 +5,8 @@ import { membersSuffix } from '../../runtime/access.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { WatchedFiles } from '../../runtime/file-watch.ts';
 import { readIssuers } from '../../runtime/logins/settings.ts';
-import { byFileName, fileNameOf, nameSuggestion, variableOf } from '../../runtime/options/file-options.ts';
+import { byFileName, fileNameOf, nameSuggestion, valueIn, variableOf } from '../../runtime/options/file-options.ts';
+import { fixedType } from '../../runtime/options/fixed-settings.ts';
 import { type Option, topicName } from '../../runtime/options/option-types.ts';
 import {
   type FileVariable,
@@ -137,7 +138,10 @@ function tableIn(table: YamlValue): FileTable {
   }
   if (table.kind === 'text') throw table.fault(`to name the topic of a table, write "${name}: { topic: TOPIC }"`);
   const entries = table.kind === 'nothing' ? [] : table.entries();
-  const own: Partial<TableSettings> = Object.fromEntries(entries.map((entry) => [entry.name, settingIn(entry, name)]));
+  const fixed = entries.find((entry) => entry.name === 'strictColumns');
+  if (fixed !== undefined) valueIn(fixed, fixedType('strictColumns'));
+  const chosen = entries.filter((entry) => entry !== fixed);
+  const own: Partial<TableSettings> = Object.fromEntries(chosen.map((entry) => [entry.name, settingIn(entry, name)]));
   const places = Object.fromEntries(entries.map((entry) => [entry.name, entry.place]));
   return { name, topic: own.topic ?? name, place, own, places };
 }

@@ -108,7 +108,6 @@ export const tableOptions = {
     read: readTypeList,
     fallback: ({ types = [] }, name) => typesFor(types, name),
   },
-  strictColumns: likeNode('strictColumns', 'In SQL, a value that does not fit its declared type is NULL.'),
   newestSchema: single(
     options.newestSchema.type,
     ({ newestSchema = false }) => newestSchema,
