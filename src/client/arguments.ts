@@ -63,8 +63,8 @@ export function ttlOf(ttlMs: number | undefined): number | null {
 }
 
 /**
- * Converts `onlyIf` to the protocol's form. It refuses undefined, which `get` returns for a missing key, because a write
- * without a condition would overwrite the writes of others.
+ * Converts `onlyIf` to the protocol's form. It refuses undefined, which `get` returns for a missing key, because a
+ * write without a condition would overwrite the writes of others.
  */
 export function conditionOf(write: { readonly onlyIf?: OnlyIf }): ConditionData | null {
   const { onlyIf } = write;

@@ -144,7 +144,9 @@ export class Slot {
       : 'the table has just been given another topic, here or at another node';
   }
 
-  /** Returns why the table must not have the topic of `reading` in place of `former`. Rejects with a `BitacoraError`. */
+  /**
+   * Returns why the table must not have the topic of `reading` in place of `former`. Rejects with a `BitacoraError`.
+   */
   async #whyLoses(reading: Reading, former: Former | undefined): Promise<string | undefined> {
     const { lossCheck } = this.#host;
     const unfinished = former && lossCheck && (await reading.whyNotLoaded());

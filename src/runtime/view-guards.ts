@@ -1,7 +1,9 @@
 import { grantsNaming } from './grant-index.ts';
 import { groupBy } from './maps.ts';
 
-/** What the configuration demands of the access file. It is plain data, so that it can be sent to the broker's thread. */
+/**
+ * What the configuration demands of the access file. It is plain data, so that it can be sent to the broker's thread.
+ */
 export interface Guards {
   readonly writes: readonly ViewGuard[];
   readonly issuers: readonly { readonly name: string; readonly sharesSubjects?: boolean | undefined }[];
@@ -22,7 +24,9 @@ export interface ViewGuard {
   readonly hasClaims: boolean;
   readonly table: string;
   readonly topic: string;
-  /** Whether the node takes writes to the table. The embedded broker takes them anyway, from rights without a prefix. */
+  /**
+   * Whether the node takes writes to the table. The embedded broker takes them anyway, from rights without a prefix.
+   */
   readonly takesWrites: boolean;
   /** Lists the tables whose rows a writer could reach through the view. */
   readonly reached: readonly string[];

@@ -44,8 +44,8 @@ export function membershipOf(
 }
 
 /**
- * Stops a node that has its tables from a file and no `clusterName`, if a cluster that is named after a writable one
- * is running. That happens when nodes move from KAFKA_TOPIC to a file. Two clusters would then write one table, and a swap
+ * Stops a node that has its tables from a file and no `clusterName`, if a cluster that is named after a writable one is
+ * running. That happens when nodes move from KAFKA_TOPIC to a file. Two clusters would then write one table, and a swap
  * in one of them would not stop the writes of the other.
  */
 export function clusterNameCheck(

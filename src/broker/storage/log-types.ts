@@ -22,7 +22,9 @@ export interface LogConfig {
   readonly indexIntervalBytes: number;
 }
 
-/** When appended data is forced to the disk: when the system decides, each second, or also before an acknowledgement. */
+/**
+ * When appended data is forced to the disk: when the system decides, each second, or also before an acknowledgement.
+ */
 export type FlushPolicy = 'none' | 'interval' | 'acks-all';
 
 export interface AppendOptions {

@@ -7,8 +7,8 @@ import { topicSuffix } from './session-position.ts';
 
 /**
  * Matches the ETag `"PARTITION-OFFSET-TIMESTAMP-FORM~TOPIC_ID@TOPIC"`, whose parts after the offset are optional. It
- * captures all but the form and its checksum, which differ between bodies of one value. Nodes never send `~TOPIC_ID`. The
- * node takes it in place of the header `Bitacora-Topic-Id`, because web clients that are in use send it so.
+ * captures all but the form and its checksum, which differ between bodies of one value. Nodes never send `~TOPIC_ID`.
+ * The node takes it in place of the header `Bitacora-Topic-Id`, because web clients that are in use send it so.
  */
 const versions = /^ *"(\d{1,9})-(\d{1,16})(?:-(-?\d{1,19}))?(?:-[^"@]*?(?:~([\w.-]{22}))?)?(?:@([\w.-]{1,249}))?" *$/;
 

@@ -3,7 +3,7 @@ import { keepPastType } from '../../kafka/follow/kept-past.ts';
 import { kafkaOptions } from '../../kafka/settings/kafka-options.ts';
 import { defaultTopic } from '../../node/table-settings.ts';
 import { logLevels } from '../../runtime/log-levels.ts';
-import { fixedOption, fixedType } from '../../runtime/options/fixed-settings.ts';
+import { fixedOption } from '../../runtime/options/fixed-settings.ts';
 import {
   boolean,
   eachTopic,
@@ -12,7 +12,6 @@ import {
   hostPortList,
   integer,
   nodeOfSeveral,
-  type OptionType,
   oneOf,
   onOff,
   originList,
@@ -330,11 +329,7 @@ export const options = {
     type: typeEntries,
     help: 'Types for fields that have no schema, such as ts=time,created=epoch_ms,price=number. Queries then compare them as times or numbers. See docs/QUERIES.md.',
   },
-  strictColumns: {
-    ...fixedOption('strictColumns', 'BITACORA_STRICT_COLUMNS'),
-    type: fixedType('strictColumns') as OptionType<boolean>,
-    default: 'true',
-  },
+  strictColumns: fixedOption('strictColumns', 'BITACORA_STRICT_COLUMNS'),
   newestSchema: {
     env: 'BITACORA_NEWEST_SCHEMA',
     type: boolean,

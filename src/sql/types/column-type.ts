@@ -169,7 +169,9 @@ export function allDigitsOf({ digits, longDigits }: ColumnSummary): Digits {
   return longDigits.reduce(mergeDigits, digits);
 }
 
-/** Returns the digits of the numbers that the column holds. With a setting, it gives up those that it has no room for. */
+/**
+ * Returns the digits of the numbers that the column holds. With a setting, it gives up those that it has no room for.
+ */
 export function heldDigitsOf(summary: ColumnSummary, settings: TypeSettings): Digits {
   if (settings.setting === undefined || !isCrowded(summary, settings)) return allDigitsOf(summary);
   return summary.longDigits.reduce((held, long) => {

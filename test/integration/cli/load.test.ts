@@ -16,6 +16,7 @@ import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts
 import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../../support/kafka/topics.ts';
 import { runCli } from '../../support/nodes/cli-process.ts';
 import { NodeProcess } from '../../support/nodes/node-process.ts';
+import { until } from '../../support/until.ts';
 
 const compact = { 'cleanup.policy': 'compact' };
 const stock = {
@@ -175,7 +176,12 @@ describe(`bitacora load with ${kafkaName}`, function () {
     await run('set', '42', '1');
     expect(await scan()).to.deep.equal(['42\n']);
     // These are the texts 42 and 43, where the format has eight bytes.
-    for (const key of ['NDI=', 'NDM=']) await run('set', key, '2', '--key-encoding', 'base64');
+    await produceRaw(
+      kafka,
+      tables.misfits,
+      ['42', '43'].map((key) => ({ key, value: '2' })),
+    );
+    await until(async () => (await scan())[0]!.includes('43'));
     expect(await scan()).to.deep.equal(['42\n42\n43\n', 'NDI= --key-encoding base64']);
     expect((await run('query')).stderr).to.include('NDI= --key-encoding base64');
   });

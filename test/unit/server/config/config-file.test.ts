@@ -545,8 +545,9 @@ describe('CONFIG_FILE', () => {
       configOf(first).tableSource!.watch(clock, logger, (tables) => {
         if (namesOf(tables).includes('refused')) throw new FatalError(refusal!);
         events.push(tables.map(({ name, topic, valueFormat }) => `${name}=${topic}/${valueFormat}`).join());
-        if (first.includes('views'))
+        if (first.includes('views')) {
           events.push(tables.flatMap(({ views = [] }) => views.map(({ name }) => name)).join());
+        }
       });
       return async (text, reads = 2) => {
         if (text === undefined) rmSync(path);
