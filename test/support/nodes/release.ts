@@ -8,7 +8,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import type { Context } from 'mocha';
 import { keptFolder } from '../conformance/kept.ts';
-import { type CliModules, cliModules, dispatchIn } from './cli-process.ts';
+import { cliModules, dispatchIn } from './cli-process.ts';
 import { InProcessNode } from './in-process-node.ts';
 import { NodeProcess } from './node-process.ts';
 import type { RunningNode } from './running-node.ts';
@@ -17,43 +17,48 @@ const run = promisify(execFile);
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const buildWithinMs = 600_000;
 
-/** The commits that users may run, oldest first. docs/UPGRADING.md has what is promised to them. */
-export const releases = ['42f3d97', '825b14c0', '5d5a4538', '72cf484d', '0a158ad7', 'f43fe1c7', '149b4f1a8'] as const;
+/** The commit of each release, oldest first. docs/UPGRADING.md has what is promised to their users. */
+const commits = {
+  '0.1.0': '42f3d97',
+  '0.1.1': '825b14c0',
+  '0.2.0': '5d5a4538',
+  '0.3.0': '72cf484d',
+  '0.4.0': '0a158ad7',
+  '0.5.0': 'f43fe1c7',
+  '0.6.0': '149b4f1a8',
+};
 
-/** A built bitacora: an old one, or the one of this checkout. */
+export type Release = keyof typeof commits;
+
+export const releases = Object.keys(commits) as Release[];
+
+export const isAtLeast = (release: Release, other: Release): boolean =>
+  releases.indexOf(release) >= releases.indexOf(other);
+
+/** A built bitacora: a release, or the one of this checkout. */
 export class Build {
   readonly folder: string;
-
-  constructor(folder: string) {
-    this.folder = folder;
-  }
-
   /** For `NodeProcess.start`. */
-  get program(): string[] {
-    return [join(this.folder, 'dist/cli.js')];
+  readonly program: readonly string[];
+
+  constructor(folder: string, nodeFlags: readonly string[] = []) {
+    this.folder = folder;
+    this.program = [...nodeFlags, join(folder, 'dist/cli.js')];
   }
 
   /** Starts a node. One of this checkout runs in the test's process, unless it hosts the broker. */
   start(environment: Record<string, string>): Promise<RunningNode> {
-    if (this === current && environment.BROKER_LIST !== undefined) return InProcessNode.start(environment);
+    if (this.folder === root && environment.BROKER_LIST !== undefined) return InProcessNode.start(environment);
     return NodeProcess.start(environment, [], { program: this.program });
   }
 
-  /** Runs a command that must succeed, in this process if that is possible, and returns its output. */
+  /** Runs a command that must succeed, and returns its output. One of this checkout runs in the test's process. */
   async command(argv: readonly string[], environment: Record<string, string> = {}): Promise<string> {
-    const modules = await this.#cliModules();
-    if (modules === undefined) return this.commandProcess(argv, environment);
-    const { code, stdout, stderr } = await dispatchIn(modules, argv, environment);
-    if (code !== 0) {
-      throw Object.assign(new Error(`bitacora ${argv.join(' ')} ended with ${code}: ${stderr}`), {
-        stdout: String(stdout),
-      });
+    if (this.folder === root) {
+      const { code, stdout, stderr } = await dispatchIn(await cliModules(), argv, environment);
+      if (code !== 0) throw new Error(`bitacora ${argv.join(' ')} ended with ${code}: ${stderr}`);
+      return stdout.toString();
     }
-    return stdout.toString();
-  }
-
-  /** Runs a command that must succeed as a process of the built program, and returns its output. */
-  async commandProcess(argv: readonly string[], environment: Record<string, string> = {}): Promise<string> {
     const env = { PATH: process.env.PATH, HOME: process.env.HOME, ...environment };
     const running = run(process.execPath, [...this.program, ...argv], { env });
     running.child.stdin?.end();
@@ -68,16 +73,8 @@ export class Build {
     return this.#load('embed/embed');
   }
 
-  /** Returns undefined for a release after 0.4.0, whose commands are built only into the program's bundle. */
-  async #cliModules(): Promise<CliModules | undefined> {
-    if (this === current) return cliModules();
-    if (!existsSync(join(this.folder, 'dist/cli/commands.js'))) return undefined;
-    return [
-      await this.#load('cli/commands'),
-      await this.#load('cli/dispatch'),
-      // Up to release 0.3.0, the commands had no folder for printing.
-      await this.#load(existsSync(join(this.folder, 'src/cli/print')) ? 'cli/print/output' : 'cli/output'),
-    ];
+  webClient(): Promise<typeof import('../../../src/web/web.ts')> {
+    return this.#load('web/web');
   }
 
   #load<Module>(name: string): Promise<Module> {
@@ -87,18 +84,19 @@ export class Build {
 
 export const current = new Build(root);
 
-/** Builds the latest release for a test, which gets the time for it. */
-export function released(context: Context, commit: string = releases.at(-1)!): Promise<Build> {
+/** Builds the latest release for a test, which gets the time for it. Tests build no other. */
+export function released(context: Context): Promise<Build> {
   context.timeout(buildWithinMs);
-  return buildOf(commit);
+  return buildOf(releases.at(-1)!);
 }
 
 /**
- * Builds the commit from git on first use. The build is kept below this checkout's node_modules, so it finds the
+ * Builds the release from git on first use. The build is kept below this checkout's node_modules, so it finds the
  * packages there. `npm ci` removes that folder, so the user's cache keeps an archive of it for all checkouts
  * with the same packages.
  */
-export async function buildOf(commit: string): Promise<Build> {
+export async function buildOf(release: Release): Promise<Build> {
+  const commit = commits[release];
   const restore = async (cwd: string): Promise<void> => {
     const packages = String(await packagesOf(root));
     const hash = createHash('sha256').update(packages).digest('hex').slice(0, 12);
@@ -129,7 +127,6 @@ async function build(commit: string, cwd: string): Promise<void> {
     throw new Error(`This clone does not have the release ${commit}. Run "git fetch --unshallow".`, { cause });
   });
   await run('tar', ['-xf', 'release.tar'], { cwd });
-  // pino-pretty is among the development packages only because releases up to 0.4.0 need it.
   const installed = await packagesOf(root, { includesDev: true });
   if ((await packagesOf(cwd)).some((each) => !installed.includes(each))) {
     await run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--prefer-offline'], { cwd });
