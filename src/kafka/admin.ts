@@ -163,7 +163,7 @@ export class TopicAdmin {
     return this.#retry('find the ends of', () => this.#withPartitions(ask));
   }
 
-  /** Reads the last value of each key of a small compacted topic with one partition. Deleted keys go to `onDeleted`. */
+  /** Reads the last value of each key of a small compacted topic with one partition. */
   lastValues(): Promise<Map<string, LastValue>> {
     const { brokers, topic } = this.#options;
     return this.#retry('read', () => lastValues(brokers, topic));

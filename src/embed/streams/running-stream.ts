@@ -171,15 +171,18 @@ export class RunningStream extends Openable {
       const refusal = isNew ? await start.checkNewTable() : undefined;
       // The table's topic must not have retention. If Kafka deleted a result, the key would start again from the
       // initial value.
-      const whyUnfit = found && (unfit(found, { retention: { isAllowed: false } }) ?? whyUnchecked(found));
+      const whyUnfit = found && unfit(found, { retention: { isAllowed: false } });
       if (whyUnfit !== undefined) throw new BitacoraError('topic_unusable', whyUnfit);
       this.#table = await openTable({ kafka, topic: target, value: results, createWithPartitions: partitions });
       if (refusal !== undefined) throw refusal;
+      const output = await this.#describe(target);
+      // A new table is checked too. Otherwise the stream would run only until its first restart.
+      const whyHidden = whyUnchecked(output);
+      if (whyHidden !== undefined) throw new BitacoraError('topic_unusable', whyHidden);
       const between = client.topic(topic);
       this.#tidying = setInterval(() => void this.#tidy(topic), tidyEveryMs).unref();
       // The internal topic that regroups records by key is created with the table's number of partitions, and never
       // grows. So partitions that are added to the table later stay empty.
-      const output = await this.#describe(target);
       const regrouped = await this.#create(topic, output.partitions, maxMessageBytes);
       route.partitions = regrouped.partitions;
       this.#saved = await SavedPositions.open(kafka, this.name, description, output);

@@ -15,6 +15,7 @@ import { GroupMember } from '../../../src/embed/streams/group-member.ts';
 import { forgetPositions, SavedPositions } from '../../../src/embed/streams/saved-positions.ts';
 import { Task } from '../../../src/embed/streams/task.ts';
 import { areCurrent } from '../../../src/embed/streams/trail.ts';
+import { TopicAdmin } from '../../../src/kafka/admin.ts';
 import { KafkaError } from '../../../src/kafka/protocol/errors.ts';
 import { TransactionalWriter } from '../../../src/kafka/write/transactional-writer.ts';
 import { deferred } from '../../../src/runtime/promises.ts';
@@ -849,6 +850,24 @@ describe(`stream on ${kafkaName}`, function () {
     const copying = stream(orders, string).to(target);
     for (const topic of [target, `${copying.name}-positions`]) await createTopic(kafka, topic);
     expect(await run(copying).then(() => '', String)).to.include(`cannot use topic "${copying.name}-positions"`);
+  });
+
+  it('refuses to reduce from its first start on, until it may read the settings of its table', async () => {
+    await produceRaw(kafka, orders, [order('ana', 1)]);
+    const { describe } = TopicAdmin.prototype;
+    TopicAdmin.prototype.describe = async function () {
+      const found = await describe.call(this);
+      return found && { ...found, cleanupPolicy: undefined };
+    };
+    try {
+      for (const table of ['new', 'existing']) {
+        expect(await run(spending()).then(() => '', String), table).to.match(RegExp(`"${target}".*DescribeConfigs`));
+      }
+    } finally {
+      Object.assign(TopicAdmin.prototype, { describe });
+    }
+    await run(spending());
+    await expectResults({ ana: 1 });
   });
 
   it('continues after a run that saved no positions, and then outlasts a pause', async () => {
