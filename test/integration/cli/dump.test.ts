@@ -16,14 +16,15 @@ describe(`bitacora dump with ${kafkaName}`, function () {
     string,
     string,
   ];
+  const [strings, zipped] = [freshTopicName('strings'), freshTopicName('zipped')];
   let kafka: Kafka;
   let node: InProcessNode;
 
   before(async function () {
     kafka = await sharedKafka(this);
-    const topics = [texts, documents, large, other];
+    const topics = [texts, documents, large, other, strings, zipped];
     for (const topic of topics) await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact' } });
-    const VALUE_FORMAT = `auto,${documents}:json`;
+    const VALUE_FORMAT = `auto,${documents}:json,${strings}:string,${zipped}:gzip`;
     node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topics.join(), VALUE_FORMAT });
     await node.ready();
     for (const topic of topics) await node.until(async () => (await node.fetch(`/rpc/scan?table=${topic}`)).ok);
@@ -126,6 +127,22 @@ describe(`bitacora dump with ${kafkaName}`, function () {
     await write(other, [{ key: 'big', delete: true }]);
     expect(entry.contentType).to.equal('text/csv');
     expect(entry.expiresAt).to.be.closeTo(_bitacora.expiresAt, 10_000);
+  });
+
+  it('does not read such a value by its content type', async () => {
+    const value = JSON.stringify('"'.repeat(300_000));
+    const _bitacora = { version: 1, contentType: 'application/json' };
+    const line = `${JSON.stringify({ key: 'big', value, _bitacora })}\n`;
+    await run(zipped, ['load', '-'], line);
+    const refused = await runCli(kafka, ['load', '-', '--node', node.url, '--table', strings], line);
+    const isWhole = async (table: string) => {
+      const response = await node.fetch(`/rpc?table=${table}&key=big&consistency=linearizable`);
+      return ((await response.json()) as { value: string }).value === value;
+    };
+    expect(await isWhole(zipped), 'the value in gzip').to.equal(true);
+    expect(refused.stderr).to.match(/line 1: .*--topic/);
+    await outputOf(kafka, ['load', '-', '--topic', strings, '--value-format', 'string'], line);
+    expect(await isWhole(strings), 'the value as a string').to.equal(true);
   });
 
   it('leaves a member named like that of the expiry in the value, if the file is loaded with --key', async () => {

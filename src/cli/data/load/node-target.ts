@@ -235,12 +235,19 @@ export class NodeTarget implements LoadTarget {
 
   async #put(entry: Entry): Promise<readonly Failure[]> {
     const { key, json, contentType } = entry;
-    const body = Buffer.from(textOfJson(json!, this.#format.value));
+    const format = this.#format.value;
+    const body = Buffer.from(textOfJson(json!, format));
     const expiry = this.#expiryOf(entry);
     const ttlMs = expiry.expiresAt === undefined ? expiry.ttlMs : Math.max(1, expiry.expiresAt - Date.now());
-    // With this content type, the node would store the text without converting it to the table's format.
-    const skipsFormat = this.hasValueFormat && /^application\/octet-stream/i.test(contentType ?? '');
-    const headers = contentType === undefined || skipsFormat ? {} : { 'content-type': contentType };
+    // A batch only stores a content type. A PUT reads the text by it: as JSON, or as bytes that skip the format.
+    const [, subtype] = /^application\/(json|octet-stream) *(;|$)/.exec(contentType?.toLowerCase() ?? '') ?? [];
+    if (subtype === 'json' && format === 'string') {
+      const detail = 'A node cannot store a text this large with the content type of JSON. Load the file with --topic.';
+      return [{ index: 0, code: 'value_too_large', detail }];
+    }
+    const isMisread = subtype === 'json' ? format === 'auto' || format === 'gzip' : subtype !== undefined;
+    const hasType = contentType !== undefined && !(isMisread && this.hasValueFormat);
+    const headers = hasType ? { 'content-type': contentType } : {};
     await askNode(this.#flags, { method: 'PUT', query: { key, ttlMs: ttlMs?.toString() }, headers, body });
     return [];
   }
