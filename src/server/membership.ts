@@ -44,9 +44,9 @@ export function membershipOf(
 }
 
 /**
- * Stops a node that has its tables from a file and no `clusterName`, if a cluster that is named after a writable one is
- * running. That happens when nodes move from KAFKA_TOPIC to a file. Two clusters would then write one table, and a swap
- * in one of them would not stop the writes of the other.
+ * Stops a writing node that has its tables from a file and no `clusterName`, if a cluster that is named after any of
+ * them is running. That happens when nodes move from KAFKA_TOPIC to a file. Two clusters would then write one table,
+ * and a swap in one of them would not stop the writes of the other.
  */
 export function clusterNameCheck(
   config: Config,
@@ -58,7 +58,8 @@ export function clusterNameCheck(
   const stopping = new AbortController();
   const check = async (): Promise<void> => {
     if (!config.hasTablesFromFile || (config.clusterName ?? config.peers ?? config.zookeeperHost) !== undefined) return;
-    const names = new Set(config.tables.filter(takesWrites).flatMap(({ name, topic }) => [name, topic]));
+    if (!config.tables.some(takesWrites)) return;
+    const names = new Set(config.tables.flatMap(({ name, topic }) => [name, topic]));
     names.delete(defaultClusterName);
     const name = await findCluster({ kafka, names, secret: config.clusterSecret, clock, logger }, stopping.signal);
     if (name === undefined) return;

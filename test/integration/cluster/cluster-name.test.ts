@@ -86,6 +86,9 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
     const unnamed = await withFile(file);
     await old.until(async () => unnamed.output.includes('clusterName: h'));
     expect(await unnamed.stop()).to.equal(1);
+    const writesAnother = await withFile({ tables: { h: { readOnly: true }, i: {} } });
+    await old.until(async () => writesAnother.output.includes('clusterName: h'));
+    expect(await writesAnother.stop()).to.equal(1);
     const reader = await (await withFile({ ...file, readOnly: true })).ready();
     const named = await withFile({ ...file, clusterName: 'h' });
     await meet(old, named);
