@@ -353,6 +353,8 @@ describe('the Helm chart', function () {
     ];
     const older = { 'app.kubernetes.io/version': '0.5.0' };
     expect(await upgrade(stable, stable, {}, older)).to.include('Install a second release');
+    const ownKafka = { ...stable, brokers: '', strimzi: { enabled: true } };
+    expect(await upgrade(ownKafka, ownKafka, {}, older)).to.include('newer nodes. Stop all nodes first');
     expect(await upgrade({}, {}, {}, older)).to.equal('none');
     expect(await upgrade(stable, four)).to.equal('none');
     expect(await upgrade(four, stable)).to.include('First upgrade with replicas=4 and parts=3');

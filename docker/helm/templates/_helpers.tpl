@@ -67,7 +67,9 @@ the others no longer count on them. A change between whole tables and parts gets
   {{- $status := $running.status | default dict }}
   {{- $isRestarting := ne (toString $status.currentRevision) (toString $status.updateRevision) }}
   {{- if and $was (ne $version .Chart.AppVersion) (semverCompare "<0.7.0" $version) }}
-    {{- fail (printf "the running nodes of %s keep parts of tables, and do not answer newer nodes. Install a second release beside this one, and move the clients there (docs/UPGRADING.md). Or stop all nodes first: kubectl scale statefulset %s --namespace %s --replicas=0" $version .Release.Name .Release.Namespace) }}
+    {{- /* With Strimzi, a second release would have another, empty Kafka. */}}
+    {{- $cure := ternary "Stop" "Install a second release beside this one, and move the clients there (docs/UPGRADING.md). Or stop" .Values.strimzi.enabled }}
+    {{- fail (printf "the running nodes of %s keep parts of tables, and do not answer newer nodes. %s all nodes first: kubectl scale statefulset %s --namespace %s --replicas=0" $version $cure .Release.Name .Release.Namespace) }}
   {{- else if or (eq $was 0) (eq $total 0) }}
     {{- if ne $was $total }}
       {{- printf "The nodes change from %s to %s. Some keys may be unavailable until the last pod is replaced." $before $after }}
