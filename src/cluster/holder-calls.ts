@@ -365,7 +365,6 @@ function isNames(value: unknown): value is readonly string[] {
   return isList(value, isText);
 }
 
-/** Whether the value is a node's id, or null, which stands for a partition without an owner. */
 function isPair(value: unknown): value is [number, number] {
   return isList(value, isCount) && value.length === 2;
 }

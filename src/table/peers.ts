@@ -259,8 +259,7 @@ export interface HolderAnswer {
   readonly mayBeTorn?: true | undefined;
   /**
    * For each requested key, its copies in the requested partitions. If the answer would be too large, the list covers
-   * only the first keys, but at least one. For a query `withValues`, it has the copy of each match, if the holder's
-   * release sends them.
+   * only the first keys, but at least one. For a query `withValues`, it has the copy of each match.
    */
   readonly copies: readonly (readonly KeyCopy[])[];
   /**

@@ -59,14 +59,7 @@ export type { Client };
  */
 export type TableFacts = Pick<
   Table,
-  | 'placement'
-  | 'staleMs'
-  | 'completeSince'
-  | 'isCutByAge'
-  | 'hasCompactedRecords'
-  | 'hasOwners'
-  | 'hasKeysByValue'
-  | 'hasMaxAge'
+  'placement' | 'staleMs' | 'completeSince' | 'isCutByAge' | 'hasCompactedRecords' | 'hasKeysByValue' | 'hasMaxAge'
 >;
 
 /**

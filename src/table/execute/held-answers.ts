@@ -74,7 +74,7 @@ export async function answerFromMemory(table: HeldTable, question: HolderQuestio
   // that any key may lie outside its home.
   if (kind === 'strays') {
     const { strayMark, strayKeys: listed } = table;
-    const nothing = { positions: [], owners: [], copies: [], after: undefined, ageMs: 0, dropped: 0 };
+    const nothing = { positions: [], copies: [], after: undefined, ageMs: 0, dropped: 0 };
     return { ...nothing, partitions: replica.partitions ?? 0, strayMark, keys: listed };
   }
   if (question.maxAgeMs !== store.maxAgeMs) {
