@@ -4,7 +4,7 @@ import { itemsOf, membersOf } from '../formats/json/text.ts';
 import { type Claims, claimOf, isClaimValue, kindOfClaim, prefixWith } from '../runtime/claims.ts';
 import { BitacoraError, orError } from '../runtime/errors.ts';
 import { neededBy } from './expr.ts';
-import { type FieldFilter, Filter, operatorsIn } from './filter.ts';
+import { type FieldFilter, Filter, operatorsIn, withSameKinds } from './filter.ts';
 
 /** This constant takes the place of each claim while a view's filter is checked. */
 const exampleClaim = '"$claim"';
@@ -64,13 +64,9 @@ export class ClaimFilter {
 
   /**
    * Returns the filter with each placeholder replaced by that claim. Returns the error `access_denied` if a claim is
-   * missing, or has a value that the filter cannot use. `narrow` may change the filter's JSON.
+   * missing, or has a value that the filter cannot use.
    */
-  bind(
-    claims: Claims | undefined,
-    types: FieldTypes | undefined,
-    narrow = (json: string) => json,
-  ): Filter | BitacoraError {
+  bind(claims: Claims | undefined, types: FieldTypes | undefined): Filter | BitacoraError {
     const refusal = (need: string): BitacoraError => lacksClaim(this.#view, need);
     const where = orError(() =>
       withClaims(this.#json, (name, operator, separator) => {
@@ -93,7 +89,7 @@ export class ClaimFilter {
       }),
     );
     if (where instanceof BitacoraError) return where;
-    const filter = orError(() => Filter.parse(narrow(where)).typed(types));
+    const filter = orError(() => Filter.parse(withSameKinds(where)).typed(types));
     // The client must not get the filter's own error, which may name hidden fields.
     if (filter instanceof BitacoraError) return refusal('whose claims are valid text, within the limits of a filter');
     return filter;

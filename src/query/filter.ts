@@ -23,7 +23,7 @@ import {
   rowTest,
 } from './expr.ts';
 import { anyItem } from './item-match.ts';
-import { compared, comparedAsTime, containing, equalTo, oneOf, prefixed } from './operators.ts';
+import { compared, comparedAsTime, containing, equalTo, noArray, ofOtherKind, oneOf, prefixed } from './operators.ts';
 import { comparedWithTime, isRelative, relativeExample, relativeMs } from './relative.ts';
 
 /** A member of a filter that names a field, with the JSON of its value or operators. */
@@ -83,6 +83,8 @@ export class Filter implements Clause {
   #typed: Filter | undefined;
   /** Whether the condition that is being parsed lies inside an odd number of `$not`. */
   #isNegated = false;
+  /** Whether the condition that is being parsed lies inside `$sameKinds`. See `withSameKinds`. */
+  #needsSameKinds = false;
   /** The field whose `$elemMatch` is being parsed. */
   #array: Path | undefined;
   #operators = 0;
@@ -221,12 +223,15 @@ export class Filter implements Clause {
         return this.#recordField(path, value, this.#field(path, value, depth));
       }
       if (name === '$search') return this.#search(value);
-      if (name !== '$and' && name !== '$or') throw unknown(name);
+      if (name !== '$and' && name !== '$or' && name !== '$sameKinds') throw unknown(name);
       this.#countOperator();
       const items = value.startsWith('[') ? itemsOf(value) : [];
       if (items.length === 0) throw invalid(`${name} takes an array of one or more filters.`);
+      const outer = this.#needsSameKinds;
+      this.#needsSameKinds ||= name === '$sameKinds';
       const filters = items.map((item) => this.#filter(item, depth + 1));
-      return joined(name === '$and' ? 'and' : 'or', filters);
+      this.#needsSameKinds = outer;
+      return joined(name === '$or' ? 'or' : 'and', filters);
     });
     return joined('and', members);
   }
@@ -267,9 +272,23 @@ export class Filter implements Clause {
     const tests = operators.map(([name, value]) =>
       name === '$now' || (name !== '$eq' && name !== '$ne' && isRelative(value))
         ? this.#relative(path, name, value)
-        : this.#operator(path, name, value, depth),
+        : this.#narrowed(path, name, value, this.#operator(path, name, value, depth)),
     );
     return joined('and', tests);
+  }
+
+  /** Inside `$sameKinds`, makes a negated operator reject the values that it cannot compare. */
+  #narrowed(path: Path, name: string, json: string, expr: Expr): Expr {
+    const isNegation = name === '$ne' || name === '$nin';
+    if (!this.#needsSameKinds || isNegation === this.#isNegated || /^\$(not|exists|isKey)$/.test(name)) return expr;
+    if (name === '$elemMatch') return joined('or', [expr, noArray(path)]);
+    const type = name === '$prefix' || name === '$contains' ? undefined : path.typeIn(this.#types);
+    const constants = (/^\$n?in$/.test(name) ? itemsOf(json) : [json])
+      .filter((each) => !/^[[{n]/.test(each))
+      .map((each) => constantOf(each, /^\$[gl]te?$/.test(name), type));
+    if (constants.length === 0) return expr;
+    const odd = ofOtherKind(path, constants, type);
+    return isNegation ? joined('and', [expr, not(odd)]) : joined('or', [expr, odd]);
   }
 
   #operator(path: Path, name: string, json: string, depth: number): Expr {
@@ -365,6 +384,15 @@ export class Filter implements Clause {
       throw invalid(`A filter may have up to ${filterLimits.operators} conditions.`);
     }
   }
+}
+
+/**
+ * Narrows a filter that hides rows, so that only values of its constant's kind pass a negation. Otherwise `"true"`
+ * would pass `$ne: true`, and every number would pass `$ne` of a claim that is a text. The JSON has this demand,
+ * because other nodes get only that.
+ */
+export function withSameKinds(json: string): string {
+  return /"\$(ne|nin|not)"/.test(json) ? `{"$sameKinds":[${json}]}` : json;
 }
 
 /**

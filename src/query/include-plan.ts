@@ -2,11 +2,10 @@ import { invalid, shown } from '../formats/documents/path.ts';
 import type { FieldTypes } from '../formats/documents/types/types.ts';
 import { checkKept, type Keep } from '../formats/kept/kept-fields.ts';
 import { BitacoraError } from '../runtime/errors.ts';
-import { Filter } from './filter.ts';
+import { Filter, withSameKinds } from './filter.ts';
 import { type Include, includeLimits, type Link, parseIncludes, tooDeep, tooMany } from './include.ts';
 import { checkKeptQuery } from './kept-query.ts';
 import type { Order } from './order.ts';
-import { withSameKinds } from './same-kinds.ts';
 
 /** The setting `relations` of a table. */
 export class Relations {

@@ -14,7 +14,6 @@ import { ClaimFilter } from './claim-filter.ts';
 import { Filter } from './filter.ts';
 import type { Include } from './include.ts';
 import type { Query } from './query.ts';
-import { withSameKinds } from './same-kinds.ts';
 import { rulesOf, type WriteRules, type WriteSettings } from './write-rule.ts';
 
 /** Holds one entry of `views` in the configuration file. */
@@ -70,7 +69,7 @@ export class NamedView {
    * client's JWT. Returns the error `access_denied` if a claim is missing, or has a value that the filter cannot use.
    */
   bind(claims: Claims | undefined, types: FieldTypes | undefined): BoundView | BitacoraError {
-    const filter = this.where.bind(claims, types, withSameKinds);
+    const filter = this.where.bind(claims, types);
     return filter instanceof BitacoraError ? filter : new BoundView(this, filter);
   }
 

@@ -4,7 +4,7 @@ import { invalid, type Path, type Visitor } from '../formats/documents/path.ts';
 import { foldedAt, stringAt } from '../formats/documents/string-at.ts';
 import type { FieldType } from '../formats/documents/types/field-type.ts';
 import { type Kind, kindAt, kinds, successor, textAt, timeMarkAt } from '../formats/documents/value-text.ts';
-import { type Document, documentOf, skipValue } from '../formats/json/bytes.ts';
+import { type Document, documentInText, documentOf, skipValue } from '../formats/json/bytes.ts';
 import { timeStartsFor } from '../formats/times/starts.ts';
 import { readableText, timeForms } from '../formats/times/time.ts';
 import { type Condition, type Test, type TextRange, timesBeyond } from './expr.ts';
@@ -96,6 +96,29 @@ export function comparedAsTime(path: Path, constant: Constant, isAbove: boolean,
   const test = compared(path, constant, isAbove, includes);
   if (constant.times.length === 0) return test;
   return { ...test, visit: (document, at) => timeMarkAt(document, at) > 0 && test.visit(document, at, false) };
+}
+
+/** Returns a test for a value, or an item of an array, that is not null and compares with none of the constants. */
+export function ofOtherKind(path: Path, constants: readonly Constant[], type: FieldType | undefined): Test {
+  const visit: Visitor = (document, at, isSpread) => {
+    const kind = kindAt(document, at);
+    const differs = (constant: Constant): boolean =>
+      type?.isTime && constant.times.length > 0
+        ? !isTime(document, at)
+        : kind !== constant.kind && Number.isNaN(constant.compare(document, at));
+    return !isSpread && kind !== kinds.null && constants.every(differs);
+  };
+  return { op: 'test', path, visit, numbers: [] };
+}
+
+/** Returns a test for a field that is not null, and has no items for `$elemMatch`. */
+export function noArray(path: Path): Test {
+  const visit: Visitor = (document, at, _isSpread, isItem) => {
+    if (isItem || kindAt(document, at) === kinds.null) return false;
+    const inText = documentInText(document, at);
+    return kindAt(inText ?? document, inText?.start ?? at) !== kinds.array;
+  };
+  return { op: 'test', path, visit, numbers: [] };
 }
 
 export function prefixed(path: Path, { kind, text }: Constant, type?: FieldType): Test {

@@ -29,7 +29,7 @@ export function shapeOf({ filter, grouping, texts, isCount }: Query): string {
 
 function filterShape(json: string): string {
   return objectOf(membersOf(json), (name, value) =>
-    name === '$and' || name === '$or' ? `[${[...new Set(itemsOf(value).map(filterShape))]}]` : conditionShape(value),
+    /^\$(and|or|sameKinds)$/.test(name) ? `[${[...new Set(itemsOf(value).map(filterShape))]}]` : conditionShape(value),
   );
 }
 

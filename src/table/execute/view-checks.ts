@@ -46,13 +46,10 @@ export class ViewChecks {
     const linking = relations.all
       .filter(({ name }) => definition.settings.relations.some((each) => each.split('.')[0] === name))
       .flatMap(({ link }) => link!.parentFields.map(({ name }) => name));
-    // The comparison with an empty array comes from `withSameKinds`, and is no mistake.
-    const compared = filter.fields
-      .filter(({ json }) => json !== '[]')
-      .map((field) => ({
-        ...field,
-        isClaimed: definition.claimed.includes(field.path.name),
-      }));
+    const compared = filter.fields.map((field) => ({
+      ...field,
+      isClaimed: definition.claimed.includes(field.path.name),
+    }));
     const fields = [...compared, ...[...definition.shown.names, ...definition.tested, ...linking].map(needing)];
     for (let at = 0; at < fields.length; at += fieldsPerSample) {
       // Yield to the event loop before each sample, because a sample may run for a full time slice before its own first

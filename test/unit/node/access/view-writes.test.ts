@@ -232,6 +232,12 @@ describe('writes through a view', () => {
     expect([(await remove('k')).outcome, (await remove('k')).outcome]).to.deep.equal([200, 'key_not_found']);
   });
 
+  it('let no value of another kind pass a negation of their rule', async () => {
+    const rows = { a: { ...own, status: false }, b: { ...own, status: 'true' } };
+    await start(rows, { delete: { where: '{"status":{"$ne":true}}' } });
+    expect([(await remove('a')).outcome, (await remove('b')).outcome]).to.deep.equal([200, 'rule_failed']);
+  });
+
   it('keep a row within the companies of a claim with a list', async () => {
     const where = '{"company":{"$in":{"$claim":"company"}}}';
     await start(

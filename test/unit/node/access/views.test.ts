@@ -200,6 +200,30 @@ describe('a view', () => {
     }
   });
 
+  it('judges the kind of each item of an array, also in a negated $elemMatch', async () => {
+    const values = { a: ['x', '8'], b: ['x', '7'], c: ['x', 7], d: [null, 7], e: [['7']], f: 7 };
+    const rows = Object.entries(values).map(([key, ids]) => {
+      return [key, { ids, bans: Array.isArray(ids) ? ids.map((id) => ({ id })) : { id: '7' } }];
+    });
+    await start(Object.fromEntries(rows), {}, { table: { columns: ['ids'] } });
+    const company = { $claim: 'company' };
+    for (const where of [
+      { ids: { $ne: company } },
+      { ids: { $not: { $elemMatch: { $eq: company } } } },
+      { 'bans.id': { $nin: company } },
+      { bans: { $not: { $elemMatch: { id: company } } } },
+    ]) {
+      define({ where: JSON.stringify(where) });
+      expect(await keysOf({}, { company: '7' }), JSON.stringify(where)).to.deep.equal(['a']);
+    }
+  });
+
+  it('takes as many negations as a filter may have', async () => {
+    const flags = Array.from({ length: 100 }, (_, i) => [`flag${i}`, { $ne: true }]);
+    await start({ a: { flag0: false }, b: { flag99: 1 } }, { where: JSON.stringify(Object.fromEntries(flags)) });
+    expect(await keysOf({})).to.deep.equal(['a']);
+  });
+
   it('ends a claim in $prefix with its separator', async () => {
     const where = '{"unit":{"$prefix":{"$claim":"company","separator":"/"}}}';
     await start(
