@@ -299,8 +299,8 @@ export class AccessList implements Service {
   readonly #options: AccessListOptions;
   readonly #file: WatchedFiles;
   guards: Guards;
-  /** The text of each line in force. */
-  #lines: readonly string[] = [];
+  /** The text of the last file that had lines and no mistake. An editor may empty the file while it saves. */
+  #accepted = '';
   /** All lines by `Entry.key`. Each change of the file replaces the map. */
   entries: ReadonlyMap<string, Entry> = new Map();
   /** The lines for JWTs. Each change of the file replaces the array, so callers can compare it by identity. */
@@ -314,7 +314,7 @@ export class AccessList implements Service {
     this.guards = guards;
     this.#file = new WatchedFiles({ ACCESS_FILE: path }, { mayBeEmpty: true });
     try {
-      this.#take(this.#file.texts[0]!);
+      this.#accept();
     } catch (error) {
       throw new FatalError(`ACCESS_FILE ${JSON.stringify(path)}, ${(error as Error).message}`);
     }
@@ -322,12 +322,11 @@ export class AccessList implements Service {
 
   /** Calls `onChange` after each change of the file, also if it has a mistake. */
   async run(onChange?: () => void): Promise<void> {
-    const changed = (error?: Error): void => {
-      if (error === undefined) this.#reload();
-      else this.#keep(error);
+    const changed = (): void => {
+      this.#reload();
       onChange?.();
     };
-    this.#file.watch(this.#options.clock, { changed, failed: changed });
+    this.#file.watch(this.#options.clock, { changed, failed: (error) => this.#keep(error) });
   }
 
   /** Throws a `FatalError` if a line in force cannot go with these views. */
@@ -357,19 +356,24 @@ export class AccessList implements Service {
     return name === undefined || name === entry?.name ? entry : undefined;
   }
 
-  /** Puts the lines of `text` in force. Throws a `FatalError`, and changes nothing, if one has a mistake. */
-  #take(text: string): void {
+  /** Puts the file's lines in force. Throws a `FatalError`, and changes nothing, if one has a mistake. */
+  #accept(): void {
+    const text = this.#file.texts[0]!;
     const entries = parseAccessFile(text);
     const [conflict] = conflictsOf([...entries.values()], this.guards).values();
     if (conflict !== undefined) throw new FatalError(conflict);
-    this.#lines = linesOf(text).filter((line) => !/^(#|$)/.test(line));
+    if (entries.size > 0) this.#accepted = text;
+    this.#take(entries);
+  }
+
+  #take(entries: ReadonlyMap<string, Entry>): void {
     this.entries = entries;
     this.jwtLines = [...entries.values()].filter((entry): entry is JwtLine => 'condition' in entry);
   }
 
   #reload(): void {
     try {
-      this.#take(this.#file.texts[0]!);
+      this.#accept();
       this.troubles = [];
       const { length } = this.jwtLines;
       const counts = `${this.entries.size - length} token(s)${length === 0 ? '' : ` and ${length} jwt line(s)`}`;
@@ -381,9 +385,10 @@ export class AccessList implements Service {
 
   #keep({ message }: Error): void {
     const present = new Set(this.#file.isLost ? [] : linesOf(this.#file.texts[0]!));
-    const entries = [...this.entries.values()];
-    const conflicts = conflictsOf(entries, this.guards);
-    this.#take(this.#lines.filter((line, at) => present.has(line) && !conflicts.has(entries[at]!)).join('\n'));
+    const lines = linesOf(this.#accepted).filter((line) => present.has(line));
+    const unchanged = parseAccessFile(lines.join('\n'));
+    const conflicts = conflictsOf([...unchanged.values()], this.guards);
+    this.#take(new Map([...unchanged].filter(([, entry]) => !conflicts.has(entry))));
     const ignored = 'ACCESS_FILE has changed but cannot be used, so only its unchanged lines give rights';
     this.troubles = [trouble('access_file_ignored', ignored)];
     this.#options.logger.error(`${ignored}: ${message}`);

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import type { Clock } from './clock.ts';
-import { optionText, readOptionBytes } from './options/option-files.ts';
+import { optionText, pipes, readOptionBytes } from './options/option-files.ts';
 import { decodeLoosely } from './text-file.ts';
 
 export interface FileWatcher {
@@ -8,6 +8,8 @@ export interface FileWatcher {
   changed(): void;
   /** Called when the files cannot be read. It is not called again until they change. */
   failed(error: Error): void;
+  /** Called after each check that has nothing new to report. */
+  unchanged?(): void;
 }
 
 const checkEveryMs = 1_000;
@@ -48,19 +50,21 @@ export class WatchedFiles {
     let reported = JSON.stringify(this.#texts);
     let before = reported;
     const check = async (): Promise<void> => {
-      const reads = this.#paths.map(async ([env, path]) => this.#decode(env, path, await readFile(path)));
+      const reads = this.#paths.map(async ([env, path]) =>
+        this.#decode(env, path, pipes.get(path) ?? (await readFile(path))),
+      );
       const texts = await Promise.all(reads).catch((error: Error) => error);
       if (this.#isStopped) return;
       const found = texts instanceof Error ? texts.message : JSON.stringify(texts);
       if (found === before && found !== reported) {
         reported = found;
-        this.isLost = texts instanceof Error && !/^E(MFILE|NFILE|NOMEM)\b/.test(texts.message);
+        this.isLost = texts instanceof Error && (this.isLost || !/^E(MFILE|NFILE|NOMEM)\b/.test(texts.message));
         if (texts instanceof Error) watcher.failed(texts);
         else {
           this.#texts = texts;
           watcher.changed();
         }
-      }
+      } else if (found === reported) watcher.unchanged?.();
       before = found;
       checkLater();
     };

@@ -176,7 +176,7 @@ export function createNode(
   tables.logLimits = logLimitsOf(config, tables, memory, clock);
   const { accessFile: path, allowAnonymous, issuers, tableSource } = config;
   const names = (): string[] => namesIn(keeper.list);
-  const logins = { issuers, names, guards, onListChange: () => tableSource?.retry() };
+  const logins = { issuers, names, guards };
   const access =
     path === undefined
       ? undefined

@@ -143,6 +143,15 @@ describe('the issuers of CONFIG_FILE', () => {
       await until(async () => (await node.fetch('/tables')).status === 401);
     });
 
+    it('count again once their new file of keys has arrived', async () => {
+      const status = async () => (await node.fetch('/tables')).status;
+      configure(issuer.yaml().replace('url:', 'keysFile: keys.json, url:') + tablesOf(topics));
+      await until(async () => (await status()) === 401);
+      writeFileSync(join(dirname(configFile), 'keys.json'), JSON.stringify(issuer.jwks));
+      await until(async () => (await status()) === 200);
+      expect(node.output.match(/CONFIG_FILE has changed but/g)).to.have.length(1);
+    });
+
     it('give tokens whose running SQL statements end at their expiry [release]', async () => {
       for (const key of ['a', 'b']) await node.fetch(`/rpc?key=${key}`, { method: 'PUT', body: '{"n":1}' });
       const body = `select count(*) from ${Array.from({ length: 40 }, (_, i) => `carts t${i}`)}`;

@@ -39,8 +39,6 @@ export interface LoginsOptions {
   readonly issuers?: readonly IssuerSettings[] | undefined;
   /** Returns the names of the node's tables and views. */
   readonly names?: () => readonly string[];
-  /** Is called after each change of the access file. */
-  readonly onListChange?: () => void;
   readonly cacheBytesMax?: number;
   /** The account in which the cache of verified JWTs counts. */
   readonly memory?: WorkingMemory;
@@ -110,10 +108,7 @@ export class Logins {
   }
 
   async run(): Promise<void> {
-    await this.#options.list.run(() => {
-      this.#options.onListChange?.();
-      this.#warnOfIdleLines();
-    });
+    await this.#options.list.run(() => this.#warnOfIdleLines());
     for (const { keys } of this.#issuers) keys.run();
     this.#warnOfIdleLines();
   }

@@ -9,7 +9,7 @@ export type FileContents = Map<string, Buffer | undefined>;
 export const pemStart = '-----BEGIN ';
 
 /** Caches the contents of pipes. A pipe, such as the shell's `<(command)`, can be read only once. */
-const pipes = new Map<string, Buffer>();
+export const pipes = new Map<string, Buffer>();
 let recording: FileContents | undefined;
 
 /** Calls `make`, and adds the files that it reads through this module to `files`, also if it throws. */

@@ -16,7 +16,7 @@ import {
   readOptions,
   type ValuesOf,
 } from '../../runtime/options/read-options.ts';
-import { foreignHint } from '../../runtime/options/variable-names.ts';
+import { foreignHint, nameIn } from '../../runtime/options/variable-names.ts';
 import { parseYaml, type YamlValue } from '../../runtime/options/yaml-file.ts';
 import type { FileContent, FileTable } from './file-content.ts';
 import { options } from './options.ts';
@@ -58,6 +58,11 @@ export function readWithFile<const O extends Options>(
   argv: readonly string[],
   environment: NodeJS.ProcessEnv,
 ): ReadOptions<O> & { readonly file: ConfigFile | undefined } {
+  // Beside KEEP_FIELDS, users expect this variable to hide rows.
+  const where = nameIn(environment, 'KEEP_WHERE');
+  if ('keepFields' in flags && environment[where]) {
+    throw new FatalError(`${where} is set, but is no option: give the table "keepWhere" in CONFIG_FILE, and unset it`);
+  }
   const named = 'configFile' in flags ? readOption(flags, 'configFile', argv, environment) : undefined;
   if (named === undefined) return { ...readOptions(flags, argv, environment), file: undefined };
   const path = named.value as string;

@@ -6,6 +6,7 @@ import { defaultTableChange } from '../../node/last-served.ts';
 import type { TableList, TableSource } from '../../node/table-settings.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
+import type { FileWatcher } from '../../runtime/file-watch.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { fileNameOf } from '../../runtime/options/file-options.ts';
 import { parseYaml, readLoosely } from '../../runtime/options/yaml-file.ts';
@@ -28,8 +29,6 @@ export class ConfigWatch implements TableSource {
    * if the tables are refused. `tables` is undefined if a file with a mistake only withdraws views and issuers.
    */
   onIssuers = (_issuers: FileContent['issuers'], changeTables: () => void, _tables?: TableList): void => changeTables();
-  /** Judges a file that was refused again, because the access file that stood against it may have changed. */
-  retry = (): void => {};
   readonly #file: ConfigFile;
   readonly #resolve: (content: FileContent) => TableList;
   /** The text of the file's last version that was accepted. */
@@ -59,19 +58,9 @@ export class ConfigWatch implements TableSource {
       logger.error(`${ignored}: ${message}`);
       this.#withdraw(change);
     };
-    const changed = (): void => {
-      try {
-        this.#reload(logger, change);
-      } catch (error) {
-        if (!(error instanceof FatalError)) throw error;
-        failed(error);
-      }
-    };
-    this.retry = () => {
-      if (this.#isIgnored && !this.#file.watched.isLost) changed();
-    };
     this.#logOverridden(logger, this.#file);
-    this.#file.watched.watch(clock, { changed, failed });
+    const read = () => this.#read(logger, change);
+    this.#file.watched.watch(clock, retrying(read, failed));
   }
 
   stop(): void {
@@ -85,7 +74,8 @@ export class ConfigWatch implements TableSource {
       : [trouble('restart_needed', `${needsRestart}: ${this.#waiting.join(', ')}`)];
   }
 
-  #reload(logger: Logger, change: (tables: TableList) => void): void {
+  /** Checks the file, and returns a function that applies it. */
+  #read(logger: Logger, change: (tables: TableList) => void): () => void {
     const { path, watched } = this.#file;
     const text = watched.texts[0]!;
     const content = parseConfigFile(path, text);
@@ -98,18 +88,20 @@ export class ConfigWatch implements TableSource {
     if (tables[0].name !== before[0].name && this.#file.valuesWith(content).defaultTable === undefined) {
       throw defaultTableChange(before[0].name, tables, 'so far');
     }
-    const changeTables = (): void => {
-      if (JSON.stringify(tables) !== JSON.stringify(before)) change(tables);
+    return () => {
+      const changeTables = (): void => {
+        if (JSON.stringify(tables) !== JSON.stringify(this.#tables)) change(tables);
+      };
+      this.onIssuers(content.issuers, changeTables, tables);
+      this.#issuers = content.issuers;
+      this.#tables = tables;
+      this.#logOverridden(logger, content);
+      this.#text = text;
+      this.#isIgnored = false;
+      this.#waiting = this.#needingRestart(content);
+      if (this.#waiting.length === 0) logger.info('CONFIG_FILE has changed, and the node has read it');
+      else logger.warn(`${needsRestart}: ${this.#waiting.join(', ')}`);
     };
-    this.onIssuers(content.issuers, changeTables, tables);
-    this.#issuers = content.issuers;
-    this.#tables = tables;
-    this.#logOverridden(logger, content);
-    this.#text = text;
-    this.#isIgnored = false;
-    this.#waiting = this.#needingRestart(content);
-    if (this.#waiting.length === 0) logger.info('CONFIG_FILE has changed, and the node has read it');
-    else logger.warn(`${needsRestart}: ${this.#waiting.join(', ')}`);
   }
 
   #withdraw(change: (tables: TableList) => void): void {
@@ -143,20 +135,21 @@ export class ConfigWatch implements TableSource {
   }
 
   /**
-   * Lists the tables that a refused file has dropped. A closed table must be read again, so a file that is cut off or
-   * no YAML closes none. The default table stays, or another would get its requests.
+   * Lists the tables that a refused file no longer names anywhere. A closed table must be read again, so a wrong
+   * indentation closes none, nor does a file that is cut off or no YAML. The default table stays, or another would get
+   * its requests.
    */
   #removedTables(): string[] {
     const { path, watched, tables } = this.#file;
-    const listed = attempt(() => {
-      checkEnd(path, this.#text, watched.texts[0]!);
-      return parseYaml(path, watched.texts[0]!)
-        .entries()
-        .find(({ name }) => name === 'tables')
-        ?.entries();
+    const text = watched.texts[0]!;
+    const isWhole = attempt(() => {
+      checkEnd(path, this.#text, text);
+      const sections = parseYaml(path, text).entries();
+      return !this.#text.startsWith(text) && sections.some(({ name, kind }) => name === 'tables' && kind === 'map');
     });
-    if (tables === undefined || watched.isLost || listed === undefined) return [];
-    return this.#tables.slice(1).flatMap(({ name }) => (listed.some((each) => each.name === name) ? [] : name));
+    if (tables === undefined || watched.isLost || !isWhole) return [];
+    const words = new Set(text.replace(/(^|\s)#.*/g, '').split(/[^\w.-]+/));
+    return this.#tables.slice(1).flatMap(({ name }) => (words.has(name) ? [] : name));
   }
 
   #logOverridden(logger: Logger, { variables }: FileContent): void {
@@ -197,19 +190,49 @@ export function watchIssuers(
     issuers = issuers.filter(({ name }) => isUnchanged('issuers', name));
     change(issuers);
   };
-  const changed = (): void => {
+  const read = (): (() => void) => {
     const text = watched.texts[0]!;
-    try {
-      checkEnd(path, accepted, text);
-      const listed = parseConfigFile(path, text).issuers;
+    checkEnd(path, accepted, text);
+    const listed = parseConfigFile(path, text).issuers;
+    return () => {
       change(listed);
       issuers = listed;
       accepted = text;
+    };
+  };
+  watched.watch(clock, retrying(read, failed));
+}
+
+/**
+ * Returns a watcher that calls `read` after each change, and then its result, which applies the file. Either may refuse
+ * the file with a `FatalError`. The second step is repeated until it succeeds, because it depends on more than the
+ * file: a `keysFile` may still arrive, or the access file may change.
+ */
+function retrying(read: () => () => void, refuse: (error: Error) => void): FileWatcher {
+  let apply: (() => void) | undefined;
+  let reason: string | undefined;
+  const advance = (isNew: boolean): void => {
+    try {
+      if (isNew) apply = read();
+      apply?.();
+      apply = undefined;
     } catch (error) {
-      failed(error as Error);
+      if (!(error instanceof FatalError)) throw error;
+      if (isNew || error.message !== reason) refuse(error);
+      reason = error.message;
     }
   };
-  watched.watch(clock, { changed, failed });
+  return {
+    changed() {
+      apply = undefined;
+      advance(true);
+    },
+    failed(error) {
+      apply = undefined;
+      refuse(error);
+    },
+    unchanged: () => advance(false),
+  };
 }
 
 /** Returns a function that tells whether the file, mistakes and all, still has at a path what `accepted` has there. */

@@ -198,6 +198,16 @@ describe('an access file that changes', () => {
     await passUntil(() => mayRead('ana'));
   });
 
+  it('gives its unchanged lines their rights back, if it returns with a mistake', async () => {
+    for (const vanish of [() => rmSync(file.path), () => file.write('')]) {
+      vanish();
+      await passUntil(() => !mayRead('ana'));
+      file.write(`${linesOf({ ana: ['read'], bob: ['read'] })}typo\n`);
+      await passUntil(() => mayRead('ana'));
+      expect(mayRead('bob')).to.equal(false);
+    }
+  });
+
   it('ends the start if it has a mistake or is missing', () => {
     file.write('ana\n');
     expect(() => new Access(optionsOf(file.path))).to.throw(FatalError, /^ACCESS_FILE ".*", line 1: /);

@@ -1,3 +1,4 @@
+import { execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -101,6 +102,10 @@ describe('CONFIG_FILE', () => {
       ['keep: rows, keepFields: [a.b], columns: [a]', 'a column on "a"'],
     ]) {
       expect(() => configOf(`tables: { t: { ${settings} } }`), settings).to.throw(FatalError, complaint);
+    }
+    for (const name of ['KEEP_WHERE', 'BITACORA_KEEP_WHERE']) {
+      const environment = { KEEP: 'rows', [name]: '{"country":"PT"}' };
+      expect(() => configOf('tables: { t: {} }', environment)).to.throw(FatalError, `${name} is set`);
     }
     expect(() => configOf('tables: { t: {} }', { KEEP_FIELDS: 'id' })).to.throw(FatalError, 'KEEP=rows too');
     const beside = (other: string) => () =>
@@ -527,7 +532,7 @@ describe('CONFIG_FILE', () => {
   describe('while a node runs', () => {
     /** Returns a function that saves a text, lets the node read the file, and returns what that caused. */
     function watching(
-      first: string,
+      first: string | Config,
       refusal?: string,
     ): (text: string | undefined, reads?: number) => Promise<string[]> {
       const events: string[] = [];
@@ -542,10 +547,11 @@ describe('CONFIG_FILE', () => {
           return () => {};
         },
       });
-      configOf(first).tableSource!.watch(clock, logger, (tables) => {
+      const config = typeof first === 'string' ? configOf(first) : first;
+      config.tableSource!.watch(clock, logger, (tables) => {
         if (namesOf(tables).includes('refused')) throw new FatalError(refusal!);
         events.push(tables.map(({ name, topic, valueFormat }) => `${name}=${topic}/${valueFormat}`).join());
-        if (first.includes('views')) {
+        if (config.tables.some(({ views }) => views !== undefined)) {
           events.push(tables.flatMap(({ views = [] }) => views.map(({ name }) => name)).join());
         }
       });
@@ -564,6 +570,15 @@ describe('CONFIG_FILE', () => {
 
     const refused =
       'error: CONFIG_FILE has changed but cannot be used, so the node only withdraws removed tables, and views and issuers that differ: ';
+
+    it('keeps the views of a file that is a pipe, which can be read only once', async () => {
+      execFileSync('mkfifo', [path]);
+      const text = 'tables: { a }\nviews: { v: { table: a, fields: [x] } }\n';
+      spawn('sh', ['-c', 'printf %s "$1" > "$0"', path, text]);
+      const { values, file } = readWithFile(options, [], { CONFIG_FILE: path });
+      rmSync(path);
+      expect(await watching(nodeConfig(values, file))('')).to.deep.equal([]);
+    });
 
     it('passes on new tables, but neither a comment nor what one read finds', async () => {
       const save = watching('tables: { a }\n');
@@ -624,6 +639,14 @@ views:
       const save = watching('tables: { a: { relations: { r: { table: b, key: k } } }, b, c }\n');
       expect(await save('tables: { a: {, c }\n')).to.have.length(1);
       expect((await save('tables: { a, c }\napiPrt: 1\n')).at(-1)).to.equal('a=a/auto,c=c/auto');
+    });
+
+    it('closes no table that a file with a mistake still names, or has lost with its end', async () => {
+      const start = 'tables:\n  a:\n    relations: { r: { table: b, key: k } }\n';
+      const save = watching(`${start}  b:\n  c:\n`);
+      for (const end of ['  b:\n    c:\n', '  b:\nc:\n', '  bb:\n  c:\n', '']) {
+        expect(await save(start + end), end).to.have.length(1);
+      }
     });
 
     it('keeps other options, and names those that need a restart', async () => {
