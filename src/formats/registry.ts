@@ -16,7 +16,7 @@ import {
 } from './registry/fetch.ts';
 import { GlueSource } from './registry/glue-source.ts';
 import { pathOf, subjectOfLatest } from './registry/paths.ts';
-import { SchemaFolder } from './registry/schema-folder.ts';
+import { type Lack, SchemaFolder } from './registry/schema-folder.ts';
 import { StatusError } from './registry/servers.ts';
 import { confluentSource, type SchemaSource } from './registry/source.ts';
 
@@ -97,6 +97,16 @@ const foreverMs = Number.POSITIVE_INFINITY;
 const knownMax = 10_000;
 
 const unasked: NoSchema = { problem: 'The node has not fetched the schema yet.', isFinal: false };
+/** These answers stand in for the saved ones while the registry is down. */
+const lacks: Readonly<Record<Lack, NoSchema>> = {
+  absent: { problem: 'The schema registry is down, and last had no such subject.', isFinal: true, isAbsent: true },
+  forbidden: {
+    problem: 'The schema registry is down, and last refused this subject.',
+    isFinal: false,
+    isRefused: true,
+    isForbidden: true,
+  },
+};
 
 /**
  * A client and cache for a schema registry. Schemas are identified by their paths
@@ -224,6 +234,7 @@ export class SchemaRegistry {
             isFinal: true,
             ...(error instanceof AbsentError && { isAbsent: true }),
           };
+          if (isLatest && none.isAbsent && !isAbsent(this.known(path))) await this.#folder?.write(path, 'absent');
           if (isLatest) return this.#remember(path, none, latestMs);
           // Stored values may still need a schema that was permanently deleted, so the last known copy is used.
           return this.#remember(path, (await this.#lastKnown(path)) ?? none, missingMs);
@@ -235,6 +246,7 @@ export class SchemaRegistry {
           // alone. Without access to the subject, the node cannot tell to which context (namespace of ids) the id
           // belongs, so such a copy could be a different schema.
           const last = await this.#lastKnown(path, { byIdAlone: !isForbidden });
+          if (isLatest && isForbidden && last === undefined) await this.#folder?.write(path, 'forbidden');
           const kind = {
             ...(error instanceof RefusedError && { isRefused: true }),
             ...(isForbidden && { isForbidden }),
@@ -246,7 +258,8 @@ export class SchemaRegistry {
         outage = this.#goDown(error);
       }
     }
-    const answer = this.#remember(path, (await this.#lastKnown(path)) ?? outage, foreverMs);
+    const lack = isLatest ? await this.#folder?.readLack(path) : undefined;
+    const answer = this.#remember(path, (await this.#lastKnown(path)) ?? (lack && lacks[lack]) ?? outage, foreverMs);
     this.#unconfirmed.add(path);
     return answer;
   }

@@ -147,6 +147,34 @@ describe(`a node on ${kafkaName} is strictly ready only when a first request wor
     await expectLacking(third, 'users');
   });
 
+  for (const code of [404, 403]) {
+    it(`restarts without the registry if that has answered ${code} for the subjects of its tables`, async () => {
+      const tables = {
+        typed: await table(rows(3, () => framed(1))),
+        plain: await table([{ key: 'a', value: '1' }], { keyFormat: 'auto', valueFormat: 'json' }),
+      };
+      const { typed, plain } = tables;
+      for (const subject of code === 404 ? [] : [`${typed.topic}-value`, `${plain.topic}-key`, 'R1']) {
+        registry.answers[`subjects/${subject}/versions/latest`] = status(code);
+      }
+      const own = { API_PORT: String(await freePort()) };
+      const first = await start({ tables }, own);
+      await strictlyReady(first);
+      await first.end();
+      registry.isDown = true;
+      const second = await start({ tables }, own);
+      await strictlyReady(second);
+      expect((await json(second, '/rpc?key=k0')).value).to.deep.equal({ n: 7 });
+
+      const newer = recordOf('R1', { name: 'added', type: 'int', default: 5 });
+      registry.answers[`subjects/${typed.topic}-value/versions/latest`] = registered(newer, { id: 20 });
+      registry.isDown = false;
+      await until(async () => JSON.stringify(await json(second, '/rpc?key=k0')).includes('"added":5'), {
+        timeoutMs: 30_000,
+      });
+    });
+  }
+
   it('does not wait for values that only look framed, and asks for few of their schemas', async () => {
     const garbage = rows(3_000, (i) => framed(1_000 + i), 'garbage');
     const odd = rows(3, (i) => framed(100 + i), 'odd');

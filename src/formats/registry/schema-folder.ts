@@ -17,6 +17,9 @@ const version = 2;
  */
 const ambiguityPath = 'contexts';
 
+/** Says why a registry that works returns no schema for a subject. */
+export type Lack = 'absent' | 'forbidden';
+
 /**
  * A cache of schemas on disk, for when the registry does not return a schema. Each schema is a JSON file, which is
  * found by the schema's URL path in the registry's API.
@@ -45,10 +48,18 @@ export class SchemaFolder {
     return (await this.#readFile(ambiguityPath)) === undefined ? this.#readBundle(withoutQuery(path)) : undefined;
   }
 
-  /** Saves a schema. Writes run one at a time, because two may be for the same file. Never rejects. */
-  write(path: string, bundle: Bundle): Promise<void> {
+  /** Returns what the registry last said instead of a subject's latest schema, if that was saved. Never rejects. */
+  async readLack(path: string): Promise<Lack | undefined> {
+    await this.#lastWrite;
+    const { version: found, lack } = (await this.#readFile(path)) ?? {};
+    return found === version && (lack === 'absent' || lack === 'forbidden') ? lack : undefined;
+  }
+
+  /** Saves a schema, or its lack. Writes run one at a time, because two may be for the same file. Never rejects. */
+  write(path: string, bundle: Bundle | Lack): Promise<void> {
     this.#lastWrite = this.#lastWrite
       .then(async () => {
+        if (typeof bundle === 'string') return this.#writeFile(path, { lack: bundle });
         if (await this.#showsAmbiguity(path, bundle)) await this.#writeFile(ambiguityPath, {});
         await this.#writeFile(path, bundle);
       })
