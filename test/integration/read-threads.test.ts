@@ -148,6 +148,24 @@ describe(`a node with reader threads, on ${kafkaName}`, () => {
     expect((await early('redis')) - before).to.be.above(20);
   });
 
+  it('lets them respond to no GET after a refused SELECT', async () => {
+    const url = `rediss://all:${encodeURIComponent(tokenOf('all'))}@127.0.0.1:${redisPort}`;
+    const client = createClient({ url, socket: { tls: true, rejectUnauthorized: false } });
+    await client.connect();
+    const ask = (...command: string[]) => client.sendCommand(command).catch(({ message }: Error) => message);
+    await ask('SET', 'a7', 'v');
+    expect(await ask('SELECT', '1')).to.include('out of range');
+    for (const command of ['GET a7', 'GET a7', 'RESET', 'GET a7', 'MGET a7 a7', 'EVAL return(1) 0']) {
+      const refusal = command === 'RESET' ? 'unknown command' : 'a database that does not exist';
+      expect(await ask(...command.split(' ')), command).to.include(refusal);
+    }
+    const before = await early('redis');
+    await ask('SELECT', '0');
+    for (let i = 0; i < 20; i += 1) expect(await ask('GET', 'a7')).to.equal('v');
+    client.destroy();
+    expect(await early('redis')).to.be.above(before);
+  });
+
   it('gives each client what it may read at this moment', async () => {
     const socket = await open();
     await send(socket, 'PUT', '/rpc?key=a3&value=v', 'all');

@@ -71,7 +71,7 @@ export function upgradeSteps(config: Config, file: ConfigFile | undefined, given
   );
   addFor(
     tables,
-    (table) => hasOwn(table, 'topic') && takesWrites(table),
+    (table) => hasOwn(table, 'topic'),
     'a swap that would lose writes or half of the rows is held back. Swap only after the last node is upgraded.',
   );
   addFor(
@@ -101,7 +101,7 @@ export function upgradeSteps(config: Config, file: ConfigFile | undefined, given
   add(hasRedis, 'A Redis client that selects another database than 0 can use no keys. Let it use database 0.');
   addFor(
     tables,
-    (table) => takesWrites(table) && ['int', 'long', 'float', 'double', 'uuid'].includes(table.keyFormat),
+    (table) => takesWrites(table) && /^(int|long|float|double|uuid|protobuf|\w+-window.*)$/.test(table.keyFormat),
     'the Redis and Avro ports refuse a write under the text of a key. Send the stored bytes of the key, or use HTTP.',
   );
   add(

@@ -98,6 +98,11 @@ views:
         .and.not.include('Redis');
     });
 
+    it('names the steps for swaps of read-only tables, and for all binary keys', async () => {
+      const { text } = await check('tables:\n  a: { topic: a-1, readOnly: true }\n  b: { keyFormat: time-window }\n');
+      expect(text).to.include('- "a": a swap that').and.include('- "b": the Redis and Avro ports');
+    });
+
     it('leaves out the steps that "defaults" has taken already', async () => {
       const { code, text } = await check(`defaults: "0.5"${yaml}`);
       expect(code, text).to.equal(0);
