@@ -77,6 +77,8 @@ export interface Standing {
    * to the old topic.
    */
   readonly takesWrites: boolean;
+  /** Whether the node is ready and has opened the topic, as it has not while its swap is held back. */
+  readonly isOpen?: boolean;
 }
 
 /** The most peers that a look-up asks. In a large cluster, asking more would only cost time. */
@@ -280,7 +282,8 @@ export class Cluster implements Service, Peers {
       const table = health.named?.get(name);
       if (table === undefined) continue;
       const takesWrites = reach === 'reachable' && !table.refuses;
-      standings.push({ id, topic: table.topic, next: table.next, takesWrites });
+      const isOpen = health.ready && table.clusterId !== undefined;
+      standings.push({ id, topic: table.topic, next: table.next, takesWrites, isOpen });
     }
     return standings;
   }

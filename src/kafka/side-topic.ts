@@ -15,6 +15,7 @@ export const sideKeyPrefix = 'bitacora/';
 /** `bitacora load --topic` writes a record with this key before its first row, and another after its last. */
 export const loadKey = `${sideKeyPrefix}load`;
 
-export function loadRecord(state: 'started' | 'finished'): { readonly key: Buffer; readonly value: Buffer } {
-  return { key: Buffer.from(loadKey), value: Buffer.from(JSON.stringify({ version: 1, state })) };
+/** The last record repeats the time of the start, because compaction removes the first one. */
+export function loadRecord(state: 'started' | 'finished', startedMs?: number) {
+  return { key: Buffer.from(loadKey), value: Buffer.from(JSON.stringify({ version: 1, state, startedMs })) };
 }

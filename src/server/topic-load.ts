@@ -88,6 +88,7 @@ export class TopicLoad {
   readonly #format: TableFormat;
   /** Keeps the process alive during the load. The clock's timers would not prevent it from exiting. */
   readonly #keepAliveTimer = setInterval(() => {}, 2 ** 30);
+  readonly #startedMs = clock.nowMs();
   #description: TopicDescription | undefined;
   #table: Table | undefined;
   #api: TableApi | undefined;
@@ -320,7 +321,7 @@ export class TopicLoad {
   }
 
   async #mark(state: 'started' | 'finished'): Promise<void> {
-    await this.#side.append(loadRecord(state));
+    await this.#side.append(loadRecord(state, this.#startedMs));
     this.#checkSide();
   }
 

@@ -193,7 +193,9 @@ export class Handover {
     // to respond.
     const last = choice ?? register.of(this.#name).at(-1);
     // Check for a loss before this node writes a record, which would make its next start take the new topic for agreed.
-    const earlier = choice === undefined && !this.isSwap ? this.#earlierTopic(last) : undefined;
+    // If another node serves the topic already, this node has only missed the swap.
+    const isFirst = choice === undefined && !this.isSwap && !this.#others.some(({ isOpen }) => isOpen);
+    const earlier = isFirst ? this.#earlierTopic(last) : undefined;
     const loss = earlier && (await this.#situation.whyLoses(earlier));
     if (loss !== undefined) return loss;
     if (!this.isSwap && last === undefined) return undefined;

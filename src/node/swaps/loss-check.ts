@@ -111,28 +111,29 @@ export class LossCheck {
     // A new topic of events has fewer records than the old one, and nodes write to neither.
     if (settings.rows === 'records') return hasRecords(to) ? undefined : empty;
     const { sinceMs = 0 } = former;
-    const isLoaded = (ms: number): boolean =>
-      from.load !== undefined && ms >= from.load.startedMs && ms <= from.load.timestampMs;
-    const before = await this.#survey(from, settings, signal, (ms) => ms > sinceMs && !isLoaded(ms));
-    const after = await this.#survey(to, settings, signal, () => true);
+    const before = await this.#survey(from, settings, signal);
+    const after = await this.#survey(to, settings, signal);
     if (before.rows > 0 && after.rows === 0) return empty;
     if (before.rows > 0 && 2 * after.rows <= before.rows) {
       return `topic "${settings.topic}" has at most half as many rows as "${former.topic}". Load the missing rows`;
     }
-    const loadedMs = to.load?.startedMs ?? after.writtenMs;
-    if (settings.valueFormat === 'debezium' || before.writtenMs <= loadedMs) return undefined;
+    const loadedMs = to.load?.startedMs ?? after.lastMs;
+    // The load that has filled the former topic is no write. A later load into that topic is one.
+    const filledMs = from.load !== undefined && from.load.startedMs <= before.firstMs ? from.load.timestampMs : 0;
+    if (settings.valueFormat === 'debezium' || before.lastMs <= Math.max(loadedMs, sinceMs, filledMs)) return undefined;
     return (
       `topic "${former.topic}" has writes that were made after "${settings.topic}" was loaded, and the swap would undo them. ` +
       'Load the new topic again with these writes'
     );
   }
 
-  /** Returns a topic's number of rows, and the time of its last write among those whose time `counts`. */
-  async #survey(topic: Topic, { maxAge }: TableSettings, signal: AbortSignal, counts: (ms: number) => boolean) {
+  /** Returns a topic's number of rows, and the times of its first record and its last write. */
+  async #survey(topic: Topic, { maxAge }: TableSettings, signal: AbortSignal) {
     const nowMs = this.#options.clock.nowMs();
     const hashes = new Set<number>();
     let hashLimit = hashesMax;
-    let writtenMs = 0;
+    let firstMs = Number.POSITIVE_INFINITY;
+    let lastMs = 0;
     const note = ({
       count,
       buffer,
@@ -146,8 +147,9 @@ export class LossCheck {
         const [start, end, timestampMs] = [keyStarts[i]!, keyStarts[i]! + keyLengths[i]!, timestampsMs[i]!];
         if (end < start || isReserved(buffer, start, end)) continue;
         const own = headers?.get(i);
+        firstMs = Math.min(firstMs, timestampMs);
         // The tombstone of an expired value is no client's write.
-        if (timestampMs > writtenMs && !own?.has(endingHeader) && counts(timestampMs)) writtenMs = timestampMs;
+        if (timestampMs > lastMs && !own?.has(endingHeader)) lastMs = timestampMs;
         const hash = murmur2(buffer.subarray(start, end)) & (hashesMax - 1);
         if (hash >= hashLimit) continue;
         const endMs = endMsOf({ timestampMs, expiresAtMs: own && readTime(own, 'expiresAt') }, maxAge);
@@ -160,7 +162,7 @@ export class LossCheck {
     };
     if (hasRecords(topic)) await readAllKeys(topic.log, note, () => !signal.aborted);
     if (signal.aborted) throw new BitacoraError('shutting_down', 'The table is being closed.');
-    return { rows: (hashes.size * hashesMax) / hashLimit, writtenMs };
+    return { rows: (hashes.size * hashesMax) / hashLimit, firstMs, lastMs };
   }
 }
 

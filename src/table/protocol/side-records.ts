@@ -64,7 +64,7 @@ export interface LoadMark {
   readonly isFinished: boolean;
   readonly offset: number;
   readonly timestampMs: number;
-  /** The time at which the load began. If compaction has removed that record, it is the time of this one. */
+  /** The time at which the load began. If no record says so, it is the time of this one. */
   readonly startedMs: number;
 }
 
@@ -155,7 +155,7 @@ export class SideRecords {
     if (key === loadKey) {
       const isFinished = fields.state === 'finished';
       const startedMs = isFinished && this.load?.isFinished === false ? this.load.startedMs : place.timestampMs;
-      this.load = { isFinished, ...place, startedMs };
+      this.load = { isFinished, ...place, startedMs: isCount(fields.startedMs) ? fields.startedMs : startedMs };
     }
     if (key.startsWith(tablePrefix)) this.#applyTopicChoice(key.slice(tablePrefix.length), fields, place.timestampMs);
     else if (key.startsWith(idPrefix)) this.#applyIdCheck(key.slice(idPrefix.length), fields);

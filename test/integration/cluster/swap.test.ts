@@ -171,6 +171,55 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
     for (const node of nodes.all) await heldAt(node, `acceptLossOf: ${fresh}`);
   });
 
+  it('are held back by a later load into the served topic, but not by the load that has filled it', async () => {
+    const load = async (topic: string, value: string) => {
+      await createTopic(kafka, `${topic}-members`, { config: { 'cleanup.policy': 'compact' } });
+      await produceRaw(kafka, `${topic}-members`, [loadRecord('started')]);
+      await produceRaw(kafka, topic, [{ key: 'k0', value }]);
+      await produceRaw(kafka, `${topic}-members`, [loadRecord('finished')]);
+    };
+    const [earlier, later] = [await filledTopic(kafka, '', 0), await filledTopic(kafka, '', 0)];
+    await load(earlier, 'earlier');
+    await load(later, 'later');
+    const node = await (await nodes.start({ products: { topic: old }, other: { topic: later } })).ready();
+    await load(old, 'corrected');
+    nodes.configure({ products: { topic: fresh }, other: { topic: earlier } });
+    await settledOn([node], 'other', earlier);
+    await heldAt(node, `acceptLossOf: ${old}`);
+    expect(await get(node)).to.include({ value: 'corrected' });
+  });
+
+  it('are held back by a write during the load, also when compaction has removed the start of that load', async () => {
+    const node = await startOne();
+    const startedMs = Date.now() - 1;
+    expect(await put(node)).to.include({ key: 'w' });
+    await createTopic(kafka, `${fresh}-members`, { config: { 'cleanup.policy': 'compact' } });
+    await produceRaw(kafka, `${fresh}-members`, [loadRecord('finished', startedMs)]);
+    nodes.configure({ products: { topic: fresh } });
+    await until(async () => (await swapAt(node))?.state === 'failed' || (await get(node)).value === 'new');
+    expect(await get(node, 'key=w')).to.include({ value: 'written' });
+  });
+
+  it('are not held back at a node that was down during a swap which its peers have finished', async () => {
+    nodes.isNamed = false;
+    const ports = [await freePort(), await freePort()];
+    const PEERS = ports.map((port) => `127.0.0.1:${port}`).join();
+    const environments = ports.map((port) => ({ API_PORT: String(port), PEERS }));
+    await nodes.startAll({ products: { topic: old } }, environments);
+    const [first, second] = nodes.all as [RunningNode, RunningNode];
+    expect(await put(first)).to.include({ key: 'w' });
+    for (const node of [first, second]) await node.stop();
+    const restart = async (i: number) => (await nodes.start({ products: { topic: fresh } }, environments[i])).live();
+    // A peer that is held back itself is no reason to go on.
+    const held = [await restart(0), await restart(1)] as const;
+    for (const node of held) await heldAt(node, 'would undo them');
+    await held[1].stop();
+    nodes.configure({ products: { topic: fresh, acceptLossOf: old } }, 2);
+    await held[0].ready();
+    const late = await restart(1);
+    await until(async () => (await get(late)).value === 'new', { what: () => `the new topic in:\n${late.output}` });
+  });
+
   it('are held back while the new topic is empty, or has at most half of the rows', async () => {
     const node = await startOne();
     const topic = await filledTopic(kafka, 'new', 0);
