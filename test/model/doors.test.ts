@@ -185,18 +185,19 @@ describe('a rule holds at every door', () => {
     expect(await doors.redis.hgetall('h')).to.deep.equal({ a: 'b', c: 'd' });
   });
 
-  it('sends a watcher only what matches `where`, and warns of an option that it does not know', async () => {
+  it('sends a watcher only what matches `where`, and refuses an option that it does not know', async () => {
     const doors = await start([
       { key: 'a', value: '{"n":1}' },
       { key: 'b', value: '{"n":2}' },
     ]);
     const avro = await doors.avro();
     const table = await library({ value: json() });
-    const warnings: string[] = [];
-    const { emitWarning } = process;
-    process.emitWarning = (warning) => void warnings.push(String(warning));
-    closers.push(async () => Object.assign(process, { emitWarning }));
-    const options = { where: { n: 1 }, wehre: {} };
+    const options = { where: { n: 1 } };
+    const misspelt = { ...options, wehre: {} };
+    for (const open of [() => avro.watch(misspelt), () => table.changes(misspelt)]) {
+      const first = async () => open().next();
+      expect(await first().then(() => '', String)).to.match(/TypeError: .*"wehre"/);
+    }
     const watches = [avro.watch(options), table.changes(options)];
     const expectNext = async (expected: string) => {
       for (const watch of watches) {
@@ -223,10 +224,6 @@ describe('a rule holds at every door', () => {
     await avro.delete('b');
     await expectNext('delete b deleted');
     await Promise.all(watches.map((watch) => watch.return()));
-    expect(warnings.map((text) => text.split(',')[0])).to.deep.equal([
-      'watch has no option "wehre"',
-      'changes has no option "wehre"',
-    ]);
   });
 
   it('tells a client with `where` of the bytes that it has had, when a row gets another schema', async () => {

@@ -157,7 +157,7 @@ export const changesUnderQueries: Strain = async (world) => {
     const next = colors.map((color, n) => ({ color, n }));
     const topic = await world.addSideTopic('next-crowd', 1);
     await topic.produce(next.map(({ color, n }) => ({ key: color, value: JSON.stringify({ tint: color, n }) })));
-    const table = crowd.settings({ topic: topic.name, keyFormat: 'string' });
+    const table = crowd.settings({ topic: topic.name, keyFormat: 'string', acceptLossOf: crowd.topic.name });
     await changeRelation(world, table, 'tint', [list, latestOf(world, next)], {});
     world.report('while a relation and its table are swapped');
   };
