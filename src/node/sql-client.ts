@@ -58,6 +58,7 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
       const hidden = tables.kindOf(name) === 'table' ? tables.find(name).replica.follower.hiddenOffsets : 0;
       return topicNotices(name, unopened?.doubtsOf(name) ?? [], hidden);
     },
+    hasGuessedTypes: unopened?.hasGuessedTypes,
     async table(name, signal) {
       if (allows(name)) await unopened?.open(name, signal);
       if (allows(name) && isOpen(name)) return apiOf(name);

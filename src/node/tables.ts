@@ -41,6 +41,8 @@ export interface Unopened extends ExploredTopics {
   recordCounts(): Promise<Map<string, number>>;
   /** Returns warnings about an open topic's settings that were guessed, and may be wrong. */
   doubtsOf(name: string): readonly string[];
+  /** Whether an open topic's types are a guess, and not the user's choice. */
+  readonly hasGuessedTypes: (name: string) => boolean;
 }
 
 /** The progress of a table's swap to another topic. docs/contributors/HTTP.md describes the members. */

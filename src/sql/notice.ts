@@ -32,7 +32,7 @@ export interface Advice {
 /** A warning that comes with a result. It is plain data, so that it can be sent between processes. */
 export interface Notice extends Advice {
   readonly code: NoticeCode;
-  /** With `older_records_missing`, the table that lacks the records. */
+  /** With `older_records_missing` and `values_unfit`, the table that lacks the records or has the values. */
   readonly table?: string;
 }
 

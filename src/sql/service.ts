@@ -1,4 +1,5 @@
 import { attempt } from '../formats/codec.ts';
+import { checkGuessedTypes } from './advice/notices.ts';
 import type { Clock } from '../runtime/clock.ts';
 import { BitacoraError, orError } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
@@ -278,6 +279,12 @@ export class SqlService {
     const job = await this.#job(client, call, options).catch(fail);
     if (release !== undefined) job.ended.addEventListener('abort', release);
     const { rows, isLast, positions, notices, ...head } = await job.call(call).catch(fail);
+    try {
+      checkGuessedTypes({ ...head, notices }, client.hasGuessedTypes);
+    } catch (error) {
+      job.close();
+      return fail(error);
+    }
     way.onColumns?.(head.columns);
     const tables = Object.entries(positions).map(([name, own]) => ({
       // The job has not opened an unstored topic.

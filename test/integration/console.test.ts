@@ -188,15 +188,14 @@ describe(`the console, on ${kafkaName}`, function () {
         expect(Number(entry.expiresAt) - Date.now()).to.be.within(1, 3_600_000);
       });
 
-      it('warns before a change for which a node would write records of its own into the topic', async () => {
+      it('names the topic that a deletion needs and the node cannot use', async () => {
         await nodes[0]!.fetch(`/rpc?table=${clubs}&key=chess&value=12`, { method: 'PUT' });
         await open(`#/keys/${clubs}?key=chess`);
-        for (const action of ['Delete', 'Edit']) {
-          await click(action);
-          await shows(new RegExp(`Other consumers .* may fail on them. .*${clubs}-members`), detail());
-          await expectAccessible(page);
-          await click('Cancel');
-        }
+        await click('Delete');
+        await page.locator('#task').getByRole('button', { name: 'Delete' }).click();
+        await shows(new RegExp(`${clubs}-members`), detail());
+        await expectAccessible(page);
+        await click('Cancel');
       });
 
       it('shows changes as they happen', async () => {

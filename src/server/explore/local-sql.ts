@@ -54,6 +54,8 @@ export async function startLocalSql(options: PartsOptions & { readonly runsOnce?
     const topic = unstored?.named.get(name);
     return topic === undefined ? client.noticesOf!(name) : topicNotices(name, topic.about.notes, topic.hiddenOffsets);
   };
+  const hasGuessedTypes = (name: string): boolean =>
+    (unstored?.named.get(name)?.about ?? open.about(name))?.hasGuessedTypes === true;
   return {
     topicNames,
     async *run(statement, signal) {
@@ -61,7 +63,7 @@ export async function startLocalSql(options: PartsOptions & { readonly runsOnce?
       let result: SqlResult | undefined;
       try {
         if (mayFillNoTable) unstored = new UnstoredTopics(parts, topicNames, statement.text, ending.signal);
-        result = await sql.run({ ...client, unstored, noticesOf }, statement, { signal });
+        result = await sql.run({ ...client, unstored, noticesOf, hasGuessedTypes }, statement, { signal });
         yield* resultJson(result);
       } finally {
         result?.close();

@@ -34,6 +34,7 @@ export interface Wishes extends Partial<Pick<TableSettings, ChosenSetting>> {
 export interface Opening extends Guess {
   readonly since: Wishes['since'];
   readonly until: Wishes['until'];
+  readonly hasGuessedTypes: boolean;
 }
 
 export interface TopicsOptions {
@@ -186,7 +187,8 @@ export class KafkaTopics {
       if (wish === undefined || wish.isOnlyForRecords || guess.settings.rows === 'records') continue;
       throw invalid(`"${name}" limits a table of records. Set "rows" to "records" too, or leave it out.`);
     }
-    return { ...guess, since, until };
+    const hasGuessedTypes = chosen.types === undefined && Object.keys(guess.settings.types ?? {}).length > 0;
+    return { ...guess, since, until, hasGuessedTypes };
   }
 
   #inTurn<T>(topic: string, work: () => Promise<T>): Promise<T> {

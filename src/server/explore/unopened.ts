@@ -46,6 +46,7 @@ export function unopenedTopics(parts: UnopenedParts): Unopened {
       return new Map(counted.all.flatMap(({ name, records }) => (records === undefined ? [] : [[name, records]])));
     },
     doubtsOf: (name) => open.about(name)?.notes ?? [],
+    hasGuessedTypes: (name) => open.about(name)?.hasGuessedTypes === true,
     async open(name, signal) {
       if (!/^[\w.-]{1,249}$/.test(name)) return;
       await topics.keepOpen(name);

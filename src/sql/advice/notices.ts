@@ -23,6 +23,7 @@ export interface Run {
 }
 
 interface UsedColumn {
+  readonly table: string;
   readonly name: string;
   readonly type: ColumnType;
   /** The column and its table in words, such as `"fare" of "trips"`. */
@@ -75,16 +76,31 @@ export function noticesAbout({ ofColumns, keywords }: Uses, run: Run): Notice[] 
   return [{ code: 'type_needed', ...typeAdvice(causes, needs, run.tables) }, ...others];
 }
 
-export function titleOf(table: string, column: string): string {
+function titleOf(table: string, column: string): string {
   return `${quoted(column)} of "${table}"`;
 }
 
-export function unfitNotice(title: string, hasArrays = false): Notice {
+export function unfitNotice(table: string, column: string, hasArrays = false): Notice {
   const arrays = hasArrays ? ' Some are arrays, whose items a filter would test.' : '';
-  return notice(
-    'values_unfit',
-    `Some values of ${title} are NULL, because they do not fit their type.${arrays} The column _unfit has them.`,
-  );
+  const message = `Some values of ${titleOf(table, column)} are NULL, because they do not fit their type.${arrays} The column _unfit has them.`;
+  return { code: 'values_unfit', message, table };
+}
+
+/**
+ * Throws if a result lacks values because they do not fit a type that was only guessed. A result with the column
+ * `_unfit`, as from `select *`, shows those values.
+ */
+export function checkGuessedTypes(
+  { columns, notices }: { readonly columns: readonly { readonly name: string }[]; readonly notices: readonly Notice[] },
+  hasGuessedTypes: ((table: string) => boolean) | undefined,
+): void {
+  const unfit = hasGuessedTypes && notices.find(({ code, table }) => code === 'values_unfit' && hasGuessedTypes(table!));
+  if (unfit === undefined || columns.some(({ name }) => name === '_unfit')) return;
+  throw new SqlError({
+    state: '22000',
+    message: `The types of "${unfit.table}" were guessed, and the result would be wrong by them. ${unfit.message}`,
+    hint: `Choose the types yourself, as with --types ${unfit.table}:FIELD=TYPE. The type text keeps every value, and with another one you accept the NULLs.`,
+  });
 }
 
 /**
@@ -120,7 +136,7 @@ function columnOf({ tableOid, column }: Origin, { tables, tableNames }: Run): Us
   if (table?.contents === undefined) return undefined;
   const { name, type } = table.columns[column]!;
   const { contents } = table;
-  return { name, type, title: titleOf(table.name, name), contents, facts: contents.fieldIn(name) };
+  return { table: table.name, name, type, title: titleOf(table.name, name), contents, facts: contents.fieldIn(name) };
 }
 
 function findingOf(use: Use, column: UsedColumn, run: Run): Finding | undefined {
@@ -145,7 +161,7 @@ function findingOf(use: Use, column: UsedColumn, run: Run): Finding | undefined 
         `Records of an older schema lack ${shown(unfilled)}, so ${title} is NULL or incomplete in them. ${unfilledAdvice}`,
       );
     }
-    return facts.hasUnfit ? unfitNotice(title, facts.hasUnfitArrays) : undefined;
+    return facts.hasUnfit ? unfitNotice(column.table, column.name, facts.hasUnfitArrays) : undefined;
   }
   if (facts.isSlowedByStrays && (use.kind === 'computed' || column.type === 'numeric')) {
     return notice(

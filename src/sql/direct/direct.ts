@@ -2,7 +2,7 @@ import { type Clock, unlessAborted } from '../../runtime/clock.ts';
 import { Recent } from '../../runtime/recent.ts';
 import type { FeedFacts, FeedState, TableApi } from '../../table/api/table-api.ts';
 import { type Consistency, local } from '../../table/consistency.ts';
-import { noticesAbout, titleOf, unfitNotice } from '../advice/notices.ts';
+import { checkGuessedTypes, noticesAbout, unfitNotice } from '../advice/notices.ts';
 import { binaryForms } from '../binary-forms.ts';
 import type { TableTyping } from '../copy/typing.ts';
 import { firstNotices } from '../limits.ts';
@@ -340,9 +340,11 @@ function answerOf(asked: Asked, { plan, api, table }: Prepared, inputs: readonly
   const notices = [...(client.noticesOf?.(name) ?? []), ...noticesOf(plan, table, inputs)];
   // A plan without a first pass learns of an unfit value only when it finds one.
   for (const column of plan.cleanFields ? table.unfitAmong(plan.columns) : []) {
-    notices.push(unfitNotice(titleOf(name, column)));
+    notices.push(unfitNotice(name, column));
   }
-  return { columns: plan.description.columns, rows, tables, notices, index, checkRights };
+  const answered = { columns: plan.description.columns, rows, tables, notices, index, checkRights };
+  checkGuessedTypes(answered, client.hasGuessedTypes);
+  return answered;
 }
 
 function keyOf({ rights, statement: { settings, parameterTypes = [] } }: Asked, { template }: Scanned): string {

@@ -44,6 +44,8 @@ export interface SqlClient extends LogClient {
   samples?(names: readonly string[], signal: AbortSignal): Promise<Sampled>;
   /** Returns further notices for a result that has read the table. */
   noticesOf?(name: string): readonly Notice[];
+  /** Whether the table's types are a guess, and not the user's choice. */
+  readonly hasGuessedTypes?: ((name: string) => boolean) | undefined;
   /**
    * Counts a statement among the user's running queries, until the returned function is called. Throws
    * `too_many_requests`.

@@ -82,6 +82,23 @@ describe(`bitacora sql, on ${kafkaName}`, function () {
     expect(code).to.equal(1);
   });
 
+  it('gives no result that lacks values because of a type that it has guessed', async () => {
+    await createTopic(kafka, 'dirty', { config: { 'cleanup.policy': 'compact' } });
+    // The guess goes by the newest records.
+    const times = ['soon', ...Array(3_000).fill('2026-03-01T10:00:00Z')];
+    await produceRaw(kafka, 'dirty', times.map((at, i) => ({ key: `k${i}`, value: JSON.stringify({ at }) })));
+    const ask = async (statement: string, ...flags: string[]) => {
+      const { code, stdout, stderr } = await runCli(kafka, ['sql', statement, '--json', ...flags]);
+      return code === 0 ? String(stdout).trim() : stderr;
+    };
+    const count = 'select count(at) from dirty';
+    for (const rows of ['keys', 'records']) expect(await ask(count, '--rows', rows)).to.include('were guessed');
+    expect(await ask(count, '--types', 'dirty:at=text')).to.equal('{"count":3001}');
+    expect(await ask(count, '--types', 'dirty:at=time')).to.equal('{"count":3000}');
+    expect(await ask("select * from dirty where _key = 'k0'")).to.include('"_unfit":{"at":"soon"}');
+    expect(await ask("select at from dirty where _key = 'k0'")).to.include('were guessed');
+  });
+
   it('refuses a setting for a topic that does not exist', async () => {
     const { code, stderr } = await runCli(kafka, ['sql', '--rows', 'price:keys', 'select 1']);
     expect(stderr).to.include('"price", which Kafka does not list; did you mean prices?');

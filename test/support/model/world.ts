@@ -174,7 +174,8 @@ export class World {
     const hasSome = hasViews(scenario);
     const named = scenario.include && { ...relations, ...(hasSome && viewRelations) };
     const fileWith = (name: string, settings: object, moreTables = {}): Environment => {
-      const rows = { topic, ...(named && { relations: named }), ...settings };
+      // A new topic gets some of the rows, by chance.
+      const rows = { topic, acceptLossOf: this.#topics.at(-2)?.name, ...(named && { relations: named }), ...settings };
       const links = this.#links && { topic: this.#links.name, ...linkTable };
       const others = [...(links ? ['links'] : []), ...Object.keys(moreTables)];
       const views = hasSome ? viewsOf(scenario, 'keep' in settings ? undefined : others) : undefined;
