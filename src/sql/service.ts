@@ -1,5 +1,4 @@
 import { attempt } from '../formats/codec.ts';
-import { checkGuessedTypes } from './advice/notices.ts';
 import type { Clock } from '../runtime/clock.ts';
 import { BitacoraError, orError } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
@@ -7,6 +6,7 @@ import type { Metrics } from '../runtime/metrics.ts';
 import { onDemand } from '../runtime/on-demand.ts';
 import { Recent } from '../runtime/recent.ts';
 import { withCommas } from '../runtime/with-commas.ts';
+import { checkGuessedTypes } from './advice/notices.ts';
 import { auditedRun, auditFailure, type SqlClient } from './audit.ts';
 import type { Parsed } from './command.ts';
 import { type Answered, type Asked, Direct, type HandedOver } from './direct/direct.ts';

@@ -16,9 +16,9 @@ describe('a node with several tables', function () {
   let port: number;
   let node: InProcessNode;
 
-  const start = async (KAFKA_TOPIC: string): Promise<void> => {
+  const start = async (KAFKA_TOPIC: string, more = {}): Promise<void> => {
     const snapshots = { DATA_DIR: folder, SNAPSHOT_INTERVAL_MS: '60000', API_PORT: String(port) };
-    node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC, ...snapshots });
+    node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC, ...snapshots, ...more });
     await node.ready();
   };
   const get = async (query: string) => (await node.fetch(`/rpc?${query}`)).json();
@@ -72,7 +72,7 @@ describe('a node with several tables', function () {
   it('starts each from its own snapshot, and serves the others if the topic of one cannot be used', async () => {
     expect(await node.stop()).to.equal(0);
     await createTopic(kafka, events, { config: { 'cleanup.policy': 'delete' } });
-    await start(`${events},${profiles},${prices}`);
+    await start(`${events},${profiles},${prices}`, { DEFAULT_TABLE: events });
     const [unusable, ...others] = await node.tables();
     expect(unusable).to.deep.include({ table: events, state: 'refused', ready: false });
     expect(unusable!.reason).to.include('cleanup.policy');
@@ -89,7 +89,7 @@ describe('a node with several tables', function () {
     expect([refused.status, (await node.fetch('/health/ready?strict=false')).status]).to.deep.equal([503, 200]);
     expect(((await refused.json()) as { reason: string }).reason).to.match(new RegExp(`^${events}: .*cleanup.policy`));
     await node.stop();
-    await start(`${profiles},${prices}`);
+    await start(`${profiles},${prices}`, { DEFAULT_TABLE: profiles });
     await node.until(async () => (await strict()).ok);
     await deleteTopic(kafka, prices);
     await node.until(async () => (await node.tables())[1]!.state === 'refused');

@@ -94,7 +94,8 @@ export function checkGuessedTypes(
   { columns, notices }: { readonly columns: readonly { readonly name: string }[]; readonly notices: readonly Notice[] },
   hasGuessedTypes: ((table: string) => boolean) | undefined,
 ): void {
-  const unfit = hasGuessedTypes && notices.find(({ code, table }) => code === 'values_unfit' && hasGuessedTypes(table!));
+  const unfit =
+    hasGuessedTypes && notices.find(({ code, table }) => code === 'values_unfit' && hasGuessedTypes(table!));
   if (unfit === undefined || columns.some(({ name }) => name === '_unfit')) return;
   throw new SqlError({
     state: '22000',

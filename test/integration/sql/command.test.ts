@@ -86,7 +86,11 @@ describe(`bitacora sql, on ${kafkaName}`, function () {
     await createTopic(kafka, 'dirty', { config: { 'cleanup.policy': 'compact' } });
     // The guess goes by the newest records.
     const times = ['soon', ...Array(3_000).fill('2026-03-01T10:00:00Z')];
-    await produceRaw(kafka, 'dirty', times.map((at, i) => ({ key: `k${i}`, value: JSON.stringify({ at }) })));
+    await produceRaw(
+      kafka,
+      'dirty',
+      times.map((at, i) => ({ key: `k${i}`, value: JSON.stringify({ at }) })),
+    );
     const ask = async (statement: string, ...flags: string[]) => {
       const { code, stdout, stderr } = await runCli(kafka, ['sql', statement, '--json', ...flags]);
       return code === 0 ? String(stdout).trim() : stderr;

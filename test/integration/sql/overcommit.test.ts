@@ -31,7 +31,7 @@ describe('a node whose settings exceed the memory of its machine', function () {
     await start(this, { MEMORY_MAX, BITACORA_SQL_MEMORY_MAX: '768MiB' });
     expect(node.output).to.include('768 for SQL');
     await node.end();
-    await start(this, { MEMORY_MAX });
+    await start(this, { MEMORY_MAX, BITACORA_SQL_PROCESSES_MAX: '1' });
     expect(node.output).not.to.include('this node may take');
     expect((await node.fetch('/rpc/sql', { method: 'POST', body: 'select 1' })).status).to.equal(200);
     expect(node.output).to.match(/this node may take .* for SQL/);
