@@ -9,11 +9,12 @@ type Plan = readonly PlannedInclude<Includable>[];
 export function guardsOf(tables: readonly TableSettings[], issuers: Guards['issuers'] = []): Guards {
   const tests = ({ where, update, delete: deletion }: ViewSettings, claim: string): boolean =>
     [where, update?.where, deletion?.where].some((json) => json?.includes(`"$claim":"${claim}"`));
-  const views = tables.flatMap((table) => table.views ?? []);
   return {
     writes: writeGuardsOf(tables),
     issuers,
-    subjectViews: views.filter((view) => tests(view, 'sub') && !tests(view, 'iss')).map(({ name }) => name),
+    subjectViews: tables.flatMap(({ name: table, views = [] }) =>
+      views.filter((view) => tests(view, 'sub') && !tests(view, 'iss')).map(({ name }) => [name, table] as const),
+    ),
     cutTopics: tables
       .filter(({ keep, keepFields, keepWhere }) => keep === 'rows' && (keepFields ?? keepWhere) !== undefined)
       .map(({ topic }) => topic),

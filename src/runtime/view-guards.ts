@@ -7,8 +7,8 @@ import { groupBy } from './maps.ts';
 export interface Guards {
   readonly writes: readonly ViewGuard[];
   readonly issuers: readonly { readonly name: string; readonly sharesSubjects?: boolean | undefined }[];
-  /** Lists the views that tell users apart by the claim `sub`, and not by `iss` too. */
-  readonly subjectViews: readonly string[];
+  /** Lists the views that tell users apart by the claim `sub`, and not by `iss` too, each with its table. */
+  readonly subjectViews: readonly (readonly [view: string, table: string])[];
   /** Lists the topics of the tables with `keepFields` or `keepWhere`, whose records have what the tables hide. */
   readonly cutTopics: readonly string[];
 }
@@ -74,13 +74,14 @@ export function conflictsOf(entries: readonly Entry[], all: Guards): Map<Entry, 
 /** Finds the lines that give a user the keys or rows of another issuer's user with the same `sub`. */
 function subjectConflictsOf(entries: readonly Entry[], { issuers, subjectViews }: Guards): Map<Entry, string> {
   const conflicts = new Map<Entry, string>();
-  const views = new Set<string | undefined>(subjectViews);
+  const views = new Map<string | undefined, string>(subjectViews);
   const uses = (issuers.length < 2 ? [] : entries).flatMap((entry) =>
     entry.grants.flatMap(({ table, prefix, claims = [] }) => {
       const issuer = issuers.find(({ name }) => name === entry.condition?.issuer);
       const has = (claim: string): boolean => claims.some(({ name }) => name === claim);
       if (issuer === undefined || has('iss') || !(has('sub') || views.has(table))) return [];
-      return { entry, issuer, table, scope: views.has(table) ? table! : JSON.stringify([prefix, claims]) };
+      const viewed = views.get(table);
+      return { entry, issuer, table: viewed ?? table, scope: viewed ?? JSON.stringify([prefix, claims]) };
     }),
   );
   for (const alike of groupBy(uses, ({ scope }) => scope).values()) {

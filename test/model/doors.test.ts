@@ -196,7 +196,7 @@ describe('a rule holds at every door', () => {
     const misspelt = { ...options, wehre: {} };
     for (const open of [() => avro.watch(misspelt), () => table.changes(misspelt)]) {
       const first = async () => open().next();
-      expect(await first().then(() => '', String)).to.match(/TypeError: .*"wehre"/);
+      expect(await first().then(() => '', String)).to.include('has no option "wehre"');
     }
     const watches = [avro.watch(options), table.changes(options)];
     const expectNext = async (expected: string) => {

@@ -25,7 +25,7 @@ export function absenceProblemOf(view: NamedView, plan: readonly PlannedInclude<
 }
 
 /** Lists the fields whose absence can make a row match the filter. */
-function passedByAbsence({ expr, fields }: Filter): string[] {
+export function passedByAbsence({ expr, fields }: Filter): string[] {
   const empty = documentOf('{}');
   // Every row has a key.
   const required = [

@@ -231,7 +231,7 @@ export class Twin {
       ...(crowd === 0 && { indexes: ['email', 'city', ['city', 'age']] }),
       ...(keep && { keep: 'rows', keepFields: keptFields }),
       ...(maxAge && { maxAge: '24h' }),
-      ...(keepWhere && { keepWhere: { pin: { $ne: 'unmatched' } } }),
+      ...(keepWhere && { keepWhere: { $or: [{ pin: null }, { pin: { $ne: 'unmatched' } }] } }),
     };
     const tables = {
       people,

@@ -419,10 +419,11 @@ describe('CONFIG_FILE', () => {
 
   it('fails "config check" if users of two issuers could share rows by their "sub"', async () => {
     const own = { table: 't', fields: ['id'], where: { user: { $claim: 'sub' } } };
-    const views = { own, apart: { ...own, where: { ...own.where, issuer: { $claim: 'iss' } } } };
+    const views = { own, twin: own, apart: { ...own, where: { ...own.where, issuer: { $claim: 'iss' } } } };
     for (const [first, second, sharesSubjects, code] of [
       ['read:t/{sub}:', 'read:*/{sub}:', false, 1],
       ['read:own', 'read:own', false, 1],
+      ['read:own', 'read:twin', false, 1],
       ['read:own read:t/{sub}:', 'read:own read:t/{sub}:', true, 0],
       ['read:apart read:t/a:{sub}:', 'read:apart read:t/b:{sub}:', false, 0],
     ] as const) {
@@ -435,6 +436,17 @@ describe('CONFIG_FILE', () => {
         code,
         code === 1,
       ]);
+    }
+  });
+
+  it('refuses a negation in keepWhere until it says whether rows without the field belong', () => {
+    const keeping = (filter: string) => configOf(`tables: { t: { keep: rows, keepWhere: ${filter} } }`);
+    for (const filter of ['{ a: { $ne: 1 } }', '{ a: { $nin: [1] } }', '{ b: null, a: { $not: { $gt: 1 } } }']) {
+      expect(() => keeping(filter), filter).to.throw('keeps each row without "a"');
+    }
+    const said = ['{ a: { $ne: 1, $exists: true } }', '{ $or: [{ a: null }, { a: { $ne: 1 } }] }', '{ a: null }'];
+    for (const filter of [...said, '{ a: { $exists: false } }']) {
+      expect(keeping(filter).tables[0].keepWhere).to.include('"a"');
     }
   });
 
