@@ -5,6 +5,7 @@ import { freePort } from '../support/kafka/ports.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { ConfiguredNodes, filledTopic, settledOn } from '../support/nodes/configured-nodes.ts';
 import { CountingClients, countedKeys } from '../support/nodes/counting-clients.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { type Build, current, released } from '../support/nodes/release.ts';
 import { patientWithPeers, type RunningNode } from '../support/nodes/running-node.ts';
 import { until } from '../support/until.ts';
@@ -44,7 +45,9 @@ describe('three nodes of the last release, under conditional writes and counters
     const nodes = new Map<RunningNode, number>();
     for (const environment of environments) {
       const port = await freePort();
-      started.push(await build.start({ ...common, ...patientWithPeers, ...environment, REDIS_PORT: String(port) }));
+      const all = { ...common, ...patientWithPeers, ...environment, REDIS_PORT: String(port) };
+      // Each node needs its own process, because the clients keep this one busy.
+      started.push(await NodeProcess.start(all, [], { program: build.program }));
       nodes.set(started.at(-1)!, port);
     }
     for (const node of nodes.keys()) {
