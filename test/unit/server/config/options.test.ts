@@ -192,7 +192,10 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   logLevel: { text: 'trace', value: 'trace', bad: ['information', 'warning', 'off'] },
 };
 
-const table = Object.entries<Option>(options).filter(([, option]) => !option.isUnlisted) as [OptionName, Option & { env: string }][];
+const table = Object.entries<Option>(options).filter(([, option]) => !option.isUnlisted) as [
+  OptionName,
+  Option & { env: string },
+][];
 const withText = table.filter(([name]) => samples[name].text !== '');
 
 describe('an option', () => {
