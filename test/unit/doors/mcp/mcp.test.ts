@@ -54,6 +54,7 @@ describe('the tools of MCP', () => {
     tables.unopened = {
       names: async () => [],
       doubtsOf: () => [],
+      hasGuessedTypes: () => false,
       open,
       openLog: unused,
       samples: unused,
