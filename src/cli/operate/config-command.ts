@@ -24,7 +24,7 @@ import { configFileArgument } from '../dispatch.ts';
 import { textTable } from '../print/output.ts';
 import { checkStep } from './config-step.ts';
 import { withCredentials } from './start-command.ts';
-import { upgradeSteps, upgradeStepsText } from './upgrade-steps.ts';
+import { upgradeStepLines, upgradeSteps } from './upgrade-steps.ts';
 
 interface Row {
   readonly name: string;
@@ -58,18 +58,25 @@ export const configCommand = command({
   ],
   examples: ['bitacora config check bitacora.yaml'],
   read: (flags, argv, environment) => withRefusals(() => readWithFile(flags, argv, environment)),
-  async run(input, { environment, output }) {
+  async run(input, { environment, output, note }) {
     const { flags, positionals, file, sources = new Map<string, string>(), refusals = [] } = input;
     const [path] = positionals;
     if (path !== undefined && options.configFile.type.parse(path) !== file?.path) {
       throw new UsageError('name the file once: as an argument or with --config-file');
     }
     let steps: string[] = [];
-    const refusal = (...reasons: string[]) =>
-      new FatalError([...refusals, ...reasons, ...upgradeStepsText(steps)].join('\n'));
+    /** Prints the steps and all refusals but the last, which it returns. */
+    const refusal = (...reasons: string[]): FatalError => {
+      const all = [...new Set([...refusals, ...reasons])];
+      for (const line of upgradeStepLines(steps)) note(line);
+      for (const reason of all.slice(0, -1)) note(`bitacora: ${reason}`);
+      return new FatalError(all.at(-1)!);
+    };
+    // A refused value counts as unset.
+    const given = new Set([...sources.keys()].filter((name) => Reflect.get(flags, name) !== undefined));
     const check = async () => {
       // The steps are found without the views, so that a refused view does not hide them.
-      steps = upgradeSteps(nodeConfig(flags, file && { ...file, views: [] }), file, new Set(sources.keys()));
+      steps = upgradeSteps(nodeConfig(flags, file && { ...file, views: [] }), file, given);
       const config = nodeConfig(flags, file);
       return { config, ...(await rehearse(config, environment)) };
     };
@@ -167,7 +174,7 @@ export const configCommand = command({
       ...(viewRows.length > 0 ? [textTable(['VIEW', 'TABLE', 'CLAIMS TEST', 'FIELDS', 'RELATIONS'], viewRows)] : []),
       ...(ruleRows.length > 0 ? [textTable(['VIEW', 'SETTING', 'VALUE'], ruleRows)] : []),
       ...(issuerRows.length > 0 ? [textTable(['ISSUER', 'URL', 'AUDIENCE', 'KEYS'], issuerRows)] : []),
-      ...upgradeStepsText(steps),
+      ...(steps.length > 0 ? [upgradeStepLines(steps).join('\n')] : []),
       ...report.unused.map(({ source, reason }) => `${source} is not used: ${reason}.`),
       ...report.warnings,
       ...(step?.lines ?? []),

@@ -86,7 +86,7 @@ export function upgradeSteps(config: Config, file: ConfigFile | undefined, given
   );
   addFor(
     tables,
-    (table) => hasSql && hasChanged('strictColumns') && !hasOwn(table, 'strictColumns'),
+    () => hasSql && hasChanged('strictColumns'),
     'in SQL, a value that does not fit its declared type is NULL and stands in the new column _unfit. Times are never texts.',
   );
   addFor(
@@ -117,8 +117,8 @@ export function upgradeSteps(config: Config, file: ConfigFile | undefined, given
   return steps;
 }
 
-/** Returns the steps as one paragraph, or no paragraph if there are none. */
-export function upgradeStepsText(steps: readonly string[]): string[] {
+/** Returns the steps under a title, or no line if there are none. */
+export function upgradeStepLines(steps: readonly string[]): string[] {
   const title = `If you upgrade from the previous release, these changes concern your settings. ${upgradeStepsPlace}, also for clients and commands.`;
-  return steps.length === 0 ? [] : [[title, ...steps.map((step) => `- ${step}`)].join('\n')];
+  return steps.length === 0 ? [] : [title, ...steps.map((step) => `- ${step}`)];
 }

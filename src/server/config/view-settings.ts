@@ -133,7 +133,7 @@ function textsIn(list: YamlValue): string[] {
 }
 
 /**
- * Validates the views, and returns the tables with their views attached. Throws a `FatalError` with a line for each
+ * Validates the views, and returns the tables with their views attached. Throws a `FatalError` that names each
  * view that the node cannot serve.
  */
 export function withViews(tables: TableList, views: readonly FileView[]): TableList {
@@ -144,7 +144,7 @@ export function withViews(tables: TableList, views: readonly FileView[]): TableL
       const reason = problem instanceof BitacoraError ? problem.detail : problem;
       return `${view.place}: view "${view.settings.name}" cannot be served. ${reason}`;
     });
-    if (refusals.length > 0) throw new FatalError(refusals.join('\n'));
+    if (refusals.length > 0) throw new FatalError(refusals.join(' '));
   };
   const byName = new Map(tables.map((table) => [table.name, table]));
   const byTopic = new Map(tables.map((table) => [table.topic, table]));

@@ -82,7 +82,7 @@ views:
       /^- Tables get less memory: [\d,]+ MiB/m,
       /^- "typed": older rows get the defaults/m,
       /^- "plain", "typed": a topic that the node creates/m,
-      /^- "plain", "typed", "events": in SQL/m,
+      /^- "plain", "typed", "own", "events": in SQL/m,
       /^- "events": SQL fails/m,
       /^- "writing": users cannot enlarge/m,
       /^- MSET/m,
@@ -123,9 +123,12 @@ views:
 `);
       expect(code).to.equal(1);
       for (const part of ['2: fitMemory', '3: placement', '6: strictColumns', '8: strictTypes']) {
-        expect(text).to.include(`line ${part} is`);
+        expect(text.match(new RegExp(`^bitacora: .*line ${part} is`, 'gm')), part).to.have.length(1);
       }
-      expect(text).to.include('view "a" cannot').and.include('view "b" cannot').and.include('- MSET');
+      expect(text).to.include('view "a" cannot').and.include('view "b" cannot');
+      expect(text)
+        .to.match(/^- MSET/m)
+        .and.match(/^- Tables get less memory/m);
     });
   });
 });
