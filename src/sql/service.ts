@@ -280,7 +280,7 @@ export class SqlService {
     if (release !== undefined) job.ended.addEventListener('abort', release);
     const { rows, isLast, positions, notices, ...head } = await job.call(call).catch(fail);
     try {
-      checkGuessedTypes({ ...head, notices }, client.hasGuessedTypes);
+      checkGuessedTypes(statement, { ...head, tables: Object.keys(positions), notices }, client.hasGuessedTypes);
     } catch (error) {
       job.close();
       return fail(error);

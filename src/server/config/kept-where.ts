@@ -15,7 +15,7 @@ export function readKeptWhere(entry: YamlValue): string | undefined {
     );
   }
   const asksForAbsence = (name: string): boolean =>
-    filter.fields.some((field) => field.path.name === name && ['null', '{"$exists":false}'].includes(field.json));
+    filter.fields.some((field) => field.path.name === name && /(^|[:[,])null\b|"\$exists":false/.test(field.json));
   const unsaid = passedByAbsence(filter).find((name) => !asksForAbsence(name));
   if (unsaid === undefined) return json;
   throw entry.fault(

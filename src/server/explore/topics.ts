@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { invalid } from '../../formats/documents/path.ts';
 import { embedsSchemas, fileTypeOf, formatNames, isFileFormatName, valueFormatNames } from '../../formats/formats.ts';
 import type { SchemaRegistry } from '../../formats/registry.ts';
@@ -96,7 +97,16 @@ export class KafkaTopics {
    */
   open(topic: string, wishes: Wishes): Promise<Opening> {
     const all = { ...this.#options.wishesFor?.(topic), ...wishes };
-    return this.#inTurn(topic, async () => this.#open(topic, await this.#guess(topic, all)));
+    const guess = async (): Promise<Opening> => {
+      // The console's links have the guessed types too, which are no choice of the user.
+      const { types = {}, ...others } = all;
+      const mayBeGuessed = 'types' in wishes && Object.keys(types).length > 0;
+      const guessed = mayBeGuessed ? await this.#guess(topic, others) : undefined;
+      return guessed && isDeepStrictEqual({ ...guessed.settings.types }, { ...types })
+        ? guessed
+        : this.#guess(topic, all);
+    };
+    return this.#inTurn(topic, async () => this.#open(topic, await guess()));
   }
 
   /** Guesses the settings with which `keepOpen` will open the topic. */

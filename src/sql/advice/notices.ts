@@ -67,6 +67,14 @@ export function noticesAbout({ ofColumns, keywords }: Uses, run: Run): Notice[] 
       add(notice('values_missing', `${repeat} ${repeatAdvice}`));
     }
   }
+  // `checkGuessedTypes` needs a notice for each table with unfit values, even if other findings have taken its place.
+  for (const use of ofColumns) {
+    const column = use.kind === 'read' ? columnOf(use, run) : undefined;
+    if (!column?.facts?.hasUnfit) continue;
+    const isOfTable = (each: Finding) => 'code' in each && each.code === 'values_unfit' && each.table === column.table;
+    if ([...findings.values()].some(isOfTable)) continue;
+    add(unfitNotice(column.table, column.name, column.facts.hasUnfitArrays));
+  }
   // The sentences that need types share one remedy, because a command takes only one list of types.
   const typed = [...findings.values()].filter((finding) => 'need' in finding);
   const others = [...findings.values()].filter((finding) => 'code' in finding);
@@ -87,20 +95,23 @@ export function unfitNotice(table: string, column: string, hasArrays = false): N
 }
 
 /**
- * Throws if a result lacks values because they do not fit a type that was only guessed. A result with the column
- * `_unfit`, as from `select *`, shows those values.
+ * Throws if a result lacks values because they do not fit a type that was only guessed. A statement that names the
+ * column `_unfit` takes care of such values, and `select *` of one table shows them.
  */
 export function checkGuessedTypes(
-  { columns, notices }: { readonly columns: readonly { readonly name: string }[]; readonly notices: readonly Notice[] },
+  { text }: Pick<Statement, 'text'>,
+  result: { columns: readonly { readonly name: string }[]; tables: readonly unknown[]; notices: readonly Notice[] },
   hasGuessedTypes: ((table: string) => boolean) | undefined,
 ): void {
+  const { columns, tables, notices } = result;
   const unfit =
     hasGuessedTypes && notices.find(({ code, table }) => code === 'values_unfit' && hasGuessedTypes(table!));
-  if (unfit === undefined || columns.some(({ name }) => name === '_unfit')) return;
+  if (unfit === undefined || /\b_unfit\b/i.test(text)) return;
+  if (columns.filter(({ name }) => name === '_unfit').length >= tables.length) return;
   throw new SqlError({
     state: '22000',
     message: `The types of "${unfit.table}" were guessed, and the result would be wrong by them. ${unfit.message}`,
-    hint: `Choose the types yourself, as with --types ${unfit.table}:FIELD=TYPE. The type text keeps every value, and with another one you accept the NULLs.`,
+    hint: `Use the column _unfit in the statement, or choose types with --types ${unfit.table}:FIELD=TYPE,… and list each field that should have one. The type text keeps every value, and with another one you accept the NULLs.`,
   });
 }
 

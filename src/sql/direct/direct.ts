@@ -343,7 +343,7 @@ function answerOf(asked: Asked, { plan, api, table }: Prepared, inputs: readonly
     notices.push(unfitNotice(name, column));
   }
   const answered = { columns: plan.description.columns, rows, tables, notices, index, checkRights };
-  checkGuessedTypes(answered, client.hasGuessedTypes);
+  checkGuessedTypes(asked.statement, answered, client.hasGuessedTypes);
   return answered;
 }
 

@@ -4,6 +4,7 @@ import { kafkaName, type OwnKafka, ownKafka } from '../../support/kafka/kafka.ts
 import { createTopic, produceRaw, withAdmin } from '../../support/kafka/topics.ts';
 import { AccessFile, tokenOf } from '../../support/nodes/access-file.ts';
 import { CliProcess, runCli } from '../../support/nodes/cli-process.ts';
+import { Explored } from '../../support/nodes/explored.ts';
 import { InProcessNode } from '../../support/nodes/in-process-node.ts';
 
 /** Returns the sockets on which a process of Linux listens for TCP. */
@@ -100,7 +101,20 @@ describe(`bitacora sql, on ${kafkaName}`, function () {
     expect(await ask(count, '--types', 'dirty:at=text')).to.equal('{"count":3001}');
     expect(await ask(count, '--types', 'dirty:at=time')).to.equal('{"count":3000}');
     expect(await ask("select * from dirty where _key = 'k0'")).to.include('"_unfit":{"at":"soon"}');
+    expect(await ask(`${count} where _unfit is null`)).to.equal('{"count":3000}');
+    const joined = "select a.*, b.at as other from customers a, dirty b where b._key = 'k0'";
+    expect(await ask(joined)).to.include('were guessed');
     expect(await ask("select at from dirty where _key = 'k0'")).to.include('were guessed');
+    // A link of the console names the guessed types.
+    const explored = await Explored.start([kafka.brokerList, '--port', '0'], {});
+    try {
+      await explored.ask('PUT', '/explore/table?topic=dirty', { types: { at: 'time' } });
+      expect(JSON.stringify((await explored.ask('POST', '/rpc/sql', { sql: count })).json())).to.include(
+        'were guessed',
+      );
+    } finally {
+      explored.process.child.kill('SIGKILL');
+    }
   });
 
   it('refuses a setting for a topic that does not exist', async () => {

@@ -445,7 +445,7 @@ describe('CONFIG_FILE', () => {
       expect(() => keeping(filter), filter).to.throw('keeps each row without "a"');
     }
     const said = ['{ a: { $ne: 1, $exists: true } }', '{ $or: [{ a: null }, { a: { $ne: 1 } }] }', '{ a: null }'];
-    for (const filter of [...said, '{ a: { $exists: false } }']) {
+    for (const filter of [...said, '{ a: { $exists: false } }', '{ a: { $in: [null, 1] } }', '{ a: { $eq: null } }']) {
       expect(keeping(filter).tables[0].keepWhere).to.include('"a"');
     }
   });
