@@ -9,7 +9,7 @@ export interface FileColumn {
   readonly type: ColumnType;
 }
 
-/** What a dump knows about a value besides its content. */
+/** The facts about a value that a dump carries besides its content. */
 export interface RowFacts {
   readonly expiresAtMs?: number | undefined;
   readonly contentType?: string | undefined;
